@@ -111,7 +111,8 @@ async fn run(
     let mut driver = OperationDriver::new(access, Operation::apply(member.into(), target, config));
     let plan = make_plan(&mut driver, console).await?;
     let is_met = plan.steps.is_empty() && plan.unmet.is_empty();
-    if console.is_dry_run() && !(is_met && plan.needs_restart.is_empty()) {
+    let needs_operator = !plan.needs_restart.is_empty() || !plan.outdated_files.is_empty();
+    if console.is_dry_run() && (!is_met || needs_operator) {
         code.set(Some(DRIFT));
     }
     if plan.steps.is_empty() {
@@ -122,7 +123,7 @@ async fn run(
             );
         }
         let mut verdict = verdict(&plan, options);
-        if plan.needs_restart.is_empty() {
+        if !needs_operator {
             verdict[..1].make_ascii_lowercase();
             verdict.insert_str(0, "Nothing to do: ");
         }
@@ -145,7 +146,8 @@ async fn run(
 
 /// Returns a sentence for each part of the file that is not known to be in force.
 fn remarks(plan: &Plan) -> impl Iterator<Item = String> {
-    (restart_advice(plan).into_iter()).chain(plan.unverified.iter().cloned())
+    let sentences = plan.outdated_files.iter().chain(&plan.unverified).cloned();
+    restart_advice(plan).into_iter().chain(sentences)
 }
 
 /// Returns what a successful run with this last plan has established.

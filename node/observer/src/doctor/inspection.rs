@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use shoal_config::info_fields::{RESTART_CHANGES, RESTART_PROBLEM};
 use shoal_resp::Frame;
 use shoal_slots::DatabaseSet;
 
@@ -105,8 +106,8 @@ impl Inspection {
         self.data_may_differ = info.get("data_may_differ") == Some("1");
         self.overridden = info.get("settings_overridden").map(printable);
         self.has_ignored_login = info.get("settings_ignored_login") == Some("1");
-        self.restart_problem = info.get("restart_problem").map(printable);
-        self.restart_changes = info.get("restart_changes").map(printable);
+        self.restart_problem = info.get(RESTART_PROBLEM).map(printable);
+        self.restart_changes = info.get(RESTART_CHANGES).map(printable);
         let files = (0..).map_while(|index| info.get(&format!("set_aside_file{index}")));
         self.set_aside_files = files.map(Into::into).collect();
         self.has_damaged_files = info.get("damaged_files").is_some();

@@ -202,9 +202,8 @@ pub(super) fn overridden_settings(cluster: &ClusterView, _: Instant, findings: &
             ),
             format!(
                 "{effect}The cluster's values differ from those that the nodes last read from their \
-                 files. If you have updated the files since, nothing is left to do, and this finding \
-                 ends when the nodes restart. Otherwise correct the files, or put their values into \
-                 force with shoal apply"
+                 files. If you have changed them with shoal apply, nothing is left to do, because a \
+                 restart keeps them. To put the files' values into force instead, apply those"
             ),
         ));
     }

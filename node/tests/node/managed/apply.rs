@@ -252,3 +252,34 @@ fn edits_change_the_shards_the_mode_and_the_secret_under_checked_writes() {
         assert_eq!(text_of(&value), "1", "{key}");
     }
 }
+
+#[test]
+fn complete_file_has_drifted_until_a_restart_would_keep_its_options() {
+    let (nodes, home) = (founded(3, &[]), tempfile::tempdir().unwrap());
+    let own_file = |node: &Node| std::fs::read_to_string(node.file("redis.conf")).unwrap();
+    let is_common = |line: &&str| {
+        nodes
+            .iter()
+            .all(|node| own_file(node).lines().any(|own| own == *line))
+    };
+    let common = Vec::from_iter(
+        own_file(&nodes[0])
+            .lines()
+            .filter(is_common)
+            .map(String::from),
+    );
+    let local = "aof-load-truncated no";
+    let file = format!("{}\ntimeout 3600\n{local}\n", common.join("\n"));
+    let contact = nodes[0].address();
+    let run = |flag: &str| apply(home.path(), &file, &format!("{contact} --complete {flag}"));
+
+    let warning = "would change aof-load-truncated. Update the file";
+    expect(run("--yes"), 0, warning);
+    expect(run("--dry-run"), 4, warning);
+    for node in &nodes {
+        let text = format!("{}\n{local}\n", own_file(node));
+        std::fs::write(node.file("redis.conf"), text).unwrap();
+    }
+    // No node's file has the shared option.
+    wait_long("no drift", || run("--dry-run").0 == Some(0));
+}

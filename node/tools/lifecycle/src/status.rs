@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use shoal_config::info_fields::{
     CLUSTER_LOCK_HOLDER, CLUSTER_MANAGED, CLUSTER_RECORD_RESETS, CLUSTER_VOTERS_RESET,
-    SHOAL_VERSION,
+    RESTART_CHANGES, RESTART_PROBLEM, SHOAL_VERSION,
 };
 use shoal_gossip::nodes_conf::{NodeLine, OpenSlot};
 use shoal_gossip::wire::NodeFlags;
@@ -120,6 +120,10 @@ pub(crate) struct Status {
     pub(crate) voters: Voters,
     pub(crate) run_id: String,
     pub(crate) empty_start_ms: Option<u64>,
+    /// The reason why the node could not restart with its own file.
+    pub(crate) restart_problem: Option<String>,
+    /// The options that such a restart would change.
+    pub(crate) restart_changes: Vec<String>,
     /// The reply to `CLUSTER INFO`.
     pub(crate) cluster_info: Info,
     /// Whether the node has left voter mode with `CLUSTER RESETVOTERS`.
@@ -213,6 +217,11 @@ impl Status {
             voters: voters.map(|it| Voters::parse(&it)).unwrap_or_default(),
             run_id: info.get("run_id").unwrap_or_default().into(),
             empty_start_ms: info.number("empty_start_ms"),
+            restart_problem: (info.get(RESTART_PROBLEM)).map(|text| printable(text.as_bytes())),
+            restart_changes: (info.get(RESTART_CHANGES).into_iter())
+                .flat_map(|names| names.split(','))
+                .map(|name| printable(name.as_bytes()))
+                .collect(),
             cluster_info: cluster,
         };
         Ok((myself.id, status))

@@ -34,6 +34,9 @@ pub struct Plan {
     /// The lines of a [`Target`](crate::Target) that have no effect, or that could not be compared.
     /// Each sentence has a remedy. The cluster is known to match only the other lines.
     pub unverified: Vec<String>,
+    /// A sentence for each group of nodes that a restart with their own files would keep from
+    /// matching a complete [`Target`](crate::Target).
+    pub outdated_files: Vec<String>,
     /// The values that the steps replace, by the text of each step.
     pub(crate) details: BTreeMap<String, String>,
     /// Whether a warning announces that a node will evict keys.

@@ -12,6 +12,7 @@ mod layout;
 mod limits;
 mod omitted;
 mod options;
+mod own_files;
 mod running;
 mod secret;
 mod unverified;
@@ -286,6 +287,7 @@ impl Run<'_> {
         edits.extend(users);
         if edits.is_empty() {
             (plan.unverified).extend(unverified::missing_replicas(&running, target));
+            plan.outdated_files = own_files::outdated(&running, target, &plan.needs_restart);
         }
         for edit in &edits {
             let steps = edit.steps();

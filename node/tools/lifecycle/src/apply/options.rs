@@ -106,7 +106,8 @@ pub(super) fn compare(
     }
     if !found.local.is_empty() && !target.is_before_restart {
         found.warnings.push(
-            "The options that are set on single nodes last until a restart. Give each node this file"
+            "The options that are set on single nodes last until a restart. Put them into each \
+             node's own file too"
                 .into(),
         );
     }

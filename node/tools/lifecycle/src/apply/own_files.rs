@@ -1,0 +1,41 @@
+//! Names the nodes that would no longer match a complete file after a restart.
+//!
+//! A restart keeps the shared settings, but takes all other options from the node's own file.
+
+use std::collections::BTreeMap;
+
+use super::Target;
+use super::running::Running;
+use crate::cluster::Node;
+
+/// Omits the options in `needs_restart`, which the plan has named already.
+pub(super) fn outdated(
+    running: &Running<'_>,
+    target: &Target,
+    needs_restart: &[&str],
+) -> Vec<String> {
+    if !target.file.is_complete || target.is_before_restart {
+        return Vec::new();
+    }
+    let mut groups: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (node, _) in running.data_nodes() {
+        if let Some(effect) = effect_of_restart(node, needs_restart) {
+            let name = node.name().to_string();
+            groups.entry(effect).or_default().push(name);
+        }
+    }
+    let sentence = |(effect, names): (String, Vec<String>)| {
+        let names = names.join(", ");
+        format!("A restart of {names} would {effect}. Update the file with which each node starts")
+    };
+    groups.into_iter().map(sentence).collect()
+}
+
+fn effect_of_restart(node: &Node, needs_restart: &[&str]) -> Option<String> {
+    if let Some(problem) = &node.status.restart_problem {
+        return Some(format!("fail: {problem}"));
+    }
+    let changes = node.status.restart_changes.iter().map(String::as_str);
+    let names = Vec::from_iter(changes.filter(|name| !needs_restart.contains(name)));
+    (!names.is_empty()).then(|| format!("change {}", names.join(", ")))
+}
