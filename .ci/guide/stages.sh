@@ -30,8 +30,8 @@ find_primary() {
 
 # The later commands of the guide are written for a cluster without TLS.
 turn_tls_off() {
-    sed -i '/^port 0/d; /^tls-/d' shoal.conf
-    copy_conf shoal.conf db-{0,1,2}.example
+    sed -i '/^port 0/d; /^tls-/d' node.conf
+    copy_conf node.conf db-{0,1,2}.example
     for m in $MACHINES; do ssh "$m" systemctl stop shoal@cluster; done
     for m in $MACHINES; do ssh "$m" systemctl start shoal@cluster; done
     is_ready db-{0,1,2}.example
@@ -65,7 +65,7 @@ has_two_shards() {
 # Grows the cluster to two shards, and destroys the one that has fewer voters.
 lose_a_shard() {
     local shards
-    copy_conf shoal.conf db-6.example
+    copy_conf node.conf db-6.example
     start_nodes db-6.example
     is_ready db-6.example
     echo 'cluster-autopilot-shards 2' | shoal apply - "$NODE"
@@ -83,7 +83,7 @@ lose_the_cluster() {
     archive_passes_now
     destroy db-{0..7}.example
     provision db-{0..3}.example
-    sed -i 's/db-4.example/db-1.example/; s/db-5.example/db-2.example/' env.sh shoal.conf
+    sed -i 's/db-4.example/db-1.example/; s/db-5.example/db-2.example/' env.sh node.conf
     # The remaining incidents happen to a cluster that is one server.
     sed -i '/^cluster-unsharded-databases /d' shoal.conf
     # shellcheck source=/dev/null
@@ -150,7 +150,7 @@ exhaust_connections() {
 }
 
 start_with_wrong_secret() {
-    sed 's/^cluster-auth-secret .*/&0/' shoal.conf >wrong.conf
+    sed 's/^cluster-auth-secret .*/&0/' node.conf >wrong.conf
     copy_conf wrong.conf "$1"
     start_nodes "$1"
 }
