@@ -103,8 +103,12 @@ async fn apply(
             }
         }
         Concern::Directory => {
-            let changed = context::current().dir.change(config.dir().as_ref());
+            let context = context::current();
+            let requested = config.dir();
+            let changed = context.dir.change(requested.as_ref());
             changed.map_err(|error| error_text(&error))?;
+            let canonical = context.dir.absolute();
+            data.plane.lock().set_working_dir(&requested, &canonical);
         }
         Concern::Port => accepting
             .rebind(Kind::Plain, config)

@@ -131,6 +131,29 @@ fn truncated_rdb_fails_startup_with_file_name_and_offset() {
 }
 
 #[test]
+fn reset_empties_the_snapshot_after_dir_is_set_to_another_spelling() {
+    let mut server = start(&[
+        "--cluster-enabled",
+        "yes",
+        "--enable-protected-configs",
+        "yes",
+    ]);
+    let mut client = server.client();
+    client.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
+    client.wait_for_reply(&["SET", "a", "b"], "OK");
+    client.ok(&["SAVE"]);
+    let dir = client.text(&["CONFIG", "GET", "dir"]);
+    std::os::unix::fs::symlink(".", server.file("link")).unwrap();
+    client.ok(&["CONFIG", "SET", "dir", "link/."]);
+    assert_eq!(client.text(&["CONFIG", "GET", "dir"]), dir);
+    client.number(&["DEL", "a"]);
+    client.ok(&["CLUSTER", "RESET"]);
+    server.kill();
+    server.restart();
+    assert_eq!(server.client().number(&["DBSIZE"]), 0);
+}
+
+#[test]
 fn sigterm_saves_and_exits_only_if_save_succeeds() {
     let mut server = start(&["--save", "3600 1", "--enable-protected-configs", "yes"]);
     let mut client = server.client();

@@ -102,6 +102,16 @@ impl DataPlane {
         });
     }
 
+    /// Replaces the `requested` value of `dir` with the `canonical` path of that directory. The data
+    /// plane recognizes its files by their paths.
+    #[doc(hidden)]
+    pub fn set_working_dir(&mut self, requested: &str, canonical: &[u8]) {
+        // A later `CONFIG SET` may have named another directory.
+        if self.env.config.dir() == requested {
+            self.env.config.set_working_dir(canonical);
+        }
+    }
+
     /// Reports the result of [`DataEvent::OptionsChanged`]. After an error, the driver must have
     /// left its own state unchanged; the options are reverted.
     pub fn options_applied(&mut self, now: Now, ticket: Ticket, result: Result<(), NotApplied>) {
