@@ -2,11 +2,12 @@
 
 use std::process::Command;
 
-use super::{founding_lines, start_node_at};
+use super::{SECRET, founding_lines, start_node_at};
 use crate::harness::cluster::{AGREEMENT_TIMEOUT, Node, wait_long};
 use crate::harness::javascript::javascript;
 use crate::harness::{
-    Process, application_user, expect_success, free_port, python, run_shoal, wait_for_long,
+    Process, application_user, expect_success, free_port, python, run_shoal, shoal_command,
+    wait_for_long,
 };
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
@@ -124,6 +125,23 @@ fn cluster_clients_work_before_and_after_database_0_is_sharded() {
     for node in cluster.nodes.iter().filter(|it| !it.is_replica()) {
         assert_ne!(node.text(&["DBSIZE"]), "0");
     }
+}
+
+#[test]
+fn founder_without_a_cluster_is_not_reported_as_sharded() {
+    let ports = [(); 3].map(|()| free_port());
+    let lines = format!(
+        "cluster-autopilot yes\ncluster-start-unsharded yes\n{}",
+        founding_lines(&ports)
+    );
+    let founder = start_node_at(ports[0], &[&lines]);
+    let mut command = shoal_command(&["shard", &founder.address(), "--yes", "--timeout", "1"]);
+    let output = command
+        .env("SHOAL_CLUSTER_SECRET", SECRET)
+        .output()
+        .unwrap();
+    assert!(!output.status.success());
+    assert_contains!(String::from_utf8_lossy(&output.stderr), "first layout");
 }
 
 #[test]

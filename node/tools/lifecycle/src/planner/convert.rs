@@ -61,8 +61,12 @@ fn option<'a>(cluster: &'a Cluster, name: &str) -> Result<&'a str, Error> {
     }
 }
 
-/// Waits until all running members have completed the last conversion.
+/// Waits until all running members have completed the last conversion, or the founding.
 fn await_conversion(cluster: &Cluster) -> Next {
+    let is_managed = cluster.up().any(|node| node.status.is_managed);
+    if is_managed && cluster.members().all(|node| node.slots.is_empty()) {
+        return Next::Wait("Waiting for the cluster's first layout".into());
+    }
     let unsharded = cluster.unsharded();
     match cluster.up().find(|it| it.status.unsharded != unsharded) {
         Some(node) => Next::Wait(format!(
