@@ -62,10 +62,6 @@ pub enum ManualFailoverError {
     /// The primary has failed or is disconnected.
     #[error("Master is down or failed, please use CLUSTER FAILOVER FORCE")]
     PrimaryDown,
-    /// The voters have quarantined this replica, and would replace it as soon as it is promoted. Only
-    /// Shoal has this error.
-    #[error("This replica is quarantined. Use another one, or CLUSTER FAILOVER FORCE")]
-    Quarantined,
 }
 
 /// The reason why a node ignores MFSTART, a replica's request to pause writes for a manual

@@ -12,8 +12,7 @@ use shoal_gossip::{Bump, EventHandler, Gossip, LinkId, Peer, UnresolvedAddress, 
 use shoal_record::Key;
 use shoal_replication::{
     Election, ElectionError, ElectionHandler, ElectionStatus, ManualEnd, ManualFailover,
-    ManualFailoverError, ManualHandler, ManualKind, Migration, PrimaryLink, VoteError, Voter,
-    VoterAction,
+    ManualHandler, ManualKind, Migration, PrimaryLink, VoteError, Voter, VoterAction,
 };
 use shoal_slots::{ClusterState, Epoch, Instant, NodeId, Now, ReplOffset, Role, SlotSet};
 
@@ -260,9 +259,6 @@ impl Coordinator {
                     kind = ManualKind::Force;
                 }
                 let context = failover_context::manual(&self.gossip);
-                if kind == ManualKind::Plain && context.is_replica && self.is_quarantined() {
-                    return Err(ManualFailoverError::Quarantined.into());
-                }
                 self.manual.request(now, kind, &context)?;
                 self.is_takeover = is_takeover;
                 self.notify(Notice::ManualAccepted(kind));

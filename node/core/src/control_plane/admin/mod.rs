@@ -18,6 +18,7 @@ use std::net::IpAddr;
 use bytes::Bytes;
 use shoal_coordinator::{Command, Input, Reply, RequestError, RequestId, Submitted};
 use shoal_gossip::{Gossip, SetSlot, SetSlotError};
+use shoal_replication::ManualKind;
 use shoal_resp::{ReplyWriter, Version};
 use shoal_slots::{NodeId, Slot};
 
@@ -186,6 +187,14 @@ impl ControlPlane {
                     let id = self.my_id();
                     self.notice(format!("Node hard reset, now I'm {id}"));
                 }
+            }
+            // The voters would replace this node as soon as it is promoted.
+            ClusterRequest::Failover(ManualKind::Plain)
+                if self.coordinator.is_quarantined() && !self.gossip().myself().is_primary() =>
+            {
+                return Err(CommandError::new(
+                    "This replica is quarantined. Use another one, or CLUSTER FAILOVER FORCE",
+                ));
             }
             ClusterRequest::Failover(kind) => self.execute(Command::Failover(*kind))?,
             ClusterRequest::SetConfigEpoch(epoch) => {

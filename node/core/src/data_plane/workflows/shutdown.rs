@@ -51,7 +51,14 @@ pub(crate) fn begin_shutdown(plane: &mut DataPlane, mut options: ShutdownOptions
         .map(|(node, _)| *node)
         .collect();
     let priorities = plane.sentinel.as_ref().map(|it| it.replica_priorities());
-    plane.persistence.shutdown.priorities = priorities.unwrap_or_default();
+    let mut priorities = priorities.unwrap_or_default();
+    // A quarantined replica is the last choice, because the voters would replace it too.
+    for node in plane.env.view.nodes().iter().filter(|node| node.failing) {
+        if priorities.get(&node.id) != Some(&0) {
+            priorities.insert(node.id, u32::MAX);
+        }
+    }
+    plane.persistence.shutdown.priorities = priorities;
     plane.persistence.shutdown.begin(
         options,
         timeout,

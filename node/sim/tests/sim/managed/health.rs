@@ -263,6 +263,27 @@ fn quarantined_replica_refuses_a_planned_failover() {
 }
 
 #[test]
+fn stopping_primary_hands_over_to_the_replica_that_is_not_quarantined() {
+    for [starved, healthy] in [[1, 2], [2, 1]] {
+        let (mut world, shard) = recommended("");
+        Writer::default().run(&mut world, RECOVERY_MS, starve(shard[starved], 600, 800));
+        world.resume_process(shard[starved]).unwrap();
+        world.advance_ms(1100);
+        let before = epoch(&mut world, shard[healthy]);
+        let client = world.client(shard[0]);
+        world.send(client, b"SHUTDOWN FAILOVER\r\n");
+        world.wait_for(15_000, |world| !world.is_running(shard[0]));
+        assert_eq!(
+            world.owner_of(b"n"),
+            Some(shard[healthy]),
+            "{}",
+            world.log()
+        );
+        assert_eq!(epoch(&mut world, shard[healthy]), before + 1);
+    }
+}
+
+#[test]
 fn primary_with_a_flapping_link_is_replaced() {
     for (lines, down) in [
         ("", 2000),
