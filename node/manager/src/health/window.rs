@@ -108,7 +108,7 @@ impl Window {
     /// overloaded host, and leaves clients most of their rate. The network is only sampled by the
     /// checks, and a few lost packets slow a busy client much more than they slow those.
     fn is_worth_a_failover(&self, now: Instant, timing: &Timing) -> bool {
-        self.main_fault(now, timing) == Cause::Unreachable
+        self.delay(now, timing, &[Cause::Unreachable]) >= timing.good_time * FAILING_PARTS as u32
             || self.delay(now, timing, FAULTS) >= timing.part
     }
 
@@ -194,6 +194,25 @@ mod tests {
         assert_eq!(verdicts("#.#.#.#.#", Cause::Unreachable), "      !!!");
         assert_eq!(verdicts("##..##..##", Cause::Lost), "        ! ");
         assert_eq!(verdicts("#####.......#####..", Cause::Lost).trim(), "");
+    }
+
+    #[test]
+    fn brief_delays_fail_only_on_the_network_whatever_else_is_lost() {
+        let timing = Timing::new(Duration::from_secs(5));
+        for (unreachable, lost, fails) in [(200, 0, true), (200, 250, true), (0, 450, false)] {
+            let mut window = Window::default();
+            let mut now = Instant::ORIGIN;
+            for _ in 0..PARTS {
+                now += timing.part;
+                window.add(now, Cause::Unreachable, Duration::from_millis(unreachable));
+                window.add(now, Cause::Lost, Duration::from_millis(lost));
+            }
+            assert_eq!(
+                window.is_failing(now, &timing),
+                fails,
+                "{unreachable}, {lost}"
+            );
+        }
     }
 
     #[test]
