@@ -273,6 +273,10 @@ fn complete_file_has_drifted_until_a_restart_would_keep_its_options() {
     let contact = nodes[0].address();
     let run = |flag: &str| apply(home.path(), &file, &format!("{contact} --complete {flag}"));
 
+    // The cluster must store this value too, although the nodes have it already.
+    for node in &nodes {
+        node.ok(&["CONFIG", "SET", "timeout", "3600"]);
+    }
     let warning = "would change aof-load-truncated. Update the file";
     expect(run("--yes"), 0, warning);
     expect(run("--dry-run"), 4, warning);

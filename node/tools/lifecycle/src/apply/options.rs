@@ -183,6 +183,15 @@ impl Comparison<'_> {
             && (self.is_shared || !self.target.is_before_restart)
     }
 
+    /// Returns whether `node` would have another value after a restart with its own file.
+    fn would_lose_value(&self, node: &Node) -> bool {
+        let mut changes = node.status.restart_changes.iter();
+        self.target.file.is_complete
+            && !self.target.is_before_restart
+            && self.target.file.has_line(self.id)
+            && changes.any(|name| name == self.name())
+    }
+
     /// Returns whether a restart with this file is certain to follow, sooner or later.
     const fn is_for_nodes(&self) -> bool {
         self.target.is_before_restart || self.target.file.is_complete
@@ -262,7 +271,7 @@ impl Comparison<'_> {
         let others = self
             .values
             .iter()
-            .filter(|(node, value)| self.differs(node, value));
+            .filter(|(node, value)| self.differs(node, value) || self.would_lose_value(node));
         let others = Vec::from_iter(others.map(|(node, _)| node.name()));
         if others.is_empty() {
             let hides_class = id == Id::NOTIFY_KEYSPACE_EVENTS && self.wanted().contains(&b'A');
