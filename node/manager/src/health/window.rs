@@ -110,6 +110,8 @@ impl Window {
     fn is_worth_a_failover(&self, now: Instant, timing: &Timing) -> bool {
         self.delay(now, timing, &[Cause::Unreachable]) >= timing.good_time * FAILING_PARTS as u32
             || self.delay(now, timing, FAULTS) >= timing.part
+            // A member notices only some of its short freezes as such, but all as busy time.
+            || self.delay(now, timing, &[Cause::Busy]) >= timing.part
     }
 
     /// Returns the time from the start of the first fault in the window to the end of the last one.
