@@ -148,6 +148,7 @@ fn reset_empties_the_snapshot_after_dir_is_set_to_another_spelling() {
     assert_eq!(client.text(&["CONFIG", "GET", "dir"]), dir);
     client.number(&["DEL", "a"]);
     client.ok(&["CLUSTER", "RESET"]);
+    client.wait_for_text(&["INFO", "persistence"], "rdb_changes_since_last_save:0");
     server.kill();
     server.restart();
     assert_eq!(server.client().number(&["DBSIZE"]), 0);
