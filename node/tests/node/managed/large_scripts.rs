@@ -42,7 +42,8 @@ fn wait_until_stored(cluster: &Recommended, primary: &mut Client) {
 
 /// Moves `jobs` jobs of 1 KB with one script, and checks the peak resident memory of each node.
 fn check_move(jobs: usize, is_full: bool) {
-    let cluster = Recommended::found("");
+    // A replica that is writing a snapshot needs 4 MiB more, so no save point may start one by chance.
+    let cluster = Recommended::found_with("", "save ''");
     for node in &cluster.nodes {
         node.ok(&["CONFIG", "SET", "maxmemory-rss", &BUDGET.to_string()]);
     }
