@@ -18,6 +18,7 @@ mod lineage;
 mod listing;
 mod loss;
 mod mark;
+mod origin;
 #[doc(hidden)]
 pub mod piece;
 mod probe;
@@ -44,6 +45,8 @@ pub use event::{Event, Flush, Listing, Plan, ReadEvent, Status};
 #[doc(hidden)]
 pub use lineage::Lineage;
 pub use mark::{Mark, TrackId};
+#[doc(hidden)]
+pub use origin::{Holder, Origin};
 #[doc(hidden)]
 pub use piece::{PIECE_LEN, Piece, Splitter};
 pub use reader::ReadConfig;

@@ -1,7 +1,8 @@
 //! Decides whether the source has lost its data between two backups, by the rule of imports.
 
+use shoal_archive::{Holder, Origin};
+
 use super::manifest::{KeyCount, Manifest, Shard};
-use crate::import::origin::{Holder, Origin};
 
 /// Returns whether data that the source had at the start of `older` is lost at the end of `newer`.
 /// A loss during a backup thus counts both before and after it, because it may or may not have the data.
@@ -31,22 +32,17 @@ fn is_lost(old: &[&Shard], new: &[&Shard]) -> bool {
 
 fn counts(shards: &[&Shard], count: fn(&Shard) -> &Option<KeyCount>) -> Option<Origin> {
     let counts = shards.iter().map(|shard| count(shard).clone());
-    let holder = |count: KeyCount| Holder {
-        id: count.holder,
-        keys: count.keys,
-        empty_start: count.empty_start_ms,
-        ..Holder::default()
-    };
+    let holder = |count: KeyCount| Holder::new(count.holder, count.keys, count.empty_start_ms);
     counts.map(|count| count.map(holder)).collect()
 }
 
 fn size(holder: &str, shards: &[&Shard]) -> Origin {
     let bytes = shards.iter().map(|shard| shard.bytes);
-    Origin::from_iter([Holder {
-        id: holder.to_owned(),
-        keys: bytes.fold(0, u64::saturating_add),
-        ..Holder::default()
-    }])
+    Origin::from_iter([Holder::new(
+        holder,
+        bytes.fold(0, u64::saturating_add),
+        None,
+    )])
 }
 
 #[cfg(test)]

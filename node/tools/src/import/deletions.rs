@@ -12,12 +12,12 @@ use std::path::{Path, PathBuf};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use shoal_archive::Origin;
 use shoal_archive::writer::Command;
 use shoal_resp::{Frame, write_command};
 
 use super::Import;
 use super::entry::Entry;
-use super::origin::Origin;
 use super::plan::Existing;
 use super::servers::Servers;
 use super::source::Source;

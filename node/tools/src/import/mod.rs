@@ -20,7 +20,6 @@ mod large_compare;
 mod large_read;
 mod modules;
 mod names;
-pub(crate) mod origin;
 mod plan;
 mod progress;
 mod rdb_items;

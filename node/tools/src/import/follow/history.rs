@@ -1,12 +1,11 @@
 //! What the import has copied from each shard, in the terms of [`Origin`]. Performs no I/O.
 
-use shoal_archive::Lineage;
+use shoal_archive::{Holder, Lineage, Origin};
 use shoal_capture::ReplId;
 use shoal_observer::Info;
 use shoal_slots::Slot;
 
 use super::replay::Scope;
-use crate::import::origin::{Holder, Origin};
 use crate::remote::Address;
 use crate::terminal::plural;
 
@@ -51,24 +50,19 @@ impl History {
     }
 
     fn holder(self, address: &Address) -> Holder {
-        Holder {
-            id: self.replid.to_string(),
-            former_id: None,
-            address: Some(address.clone()),
-            keys: self.keys,
-            empty_start: self.empty_start,
-        }
+        let mut holder = Holder::new(self.replid.to_string(), self.keys, self.empty_start);
+        holder.address = Some(address.clone().into());
+        holder
     }
 }
 
 fn current_holder(address: &Address, info: &Info, scope: Scope) -> Holder {
-    Holder {
-        id: info.get("master_replid").unwrap_or_default().into(),
-        former_id: info.get("master_replid2").map(String::from),
-        address: Some(address.clone()),
-        keys: count_keys(info.databases(), scope),
-        empty_start: info.number(Lineage::EMPTY_START_FIELD),
-    }
+    let id = info.get("master_replid").unwrap_or_default();
+    let keys = count_keys(info.databases(), scope);
+    let mut holder = Holder::new(id, keys, info.number(Lineage::EMPTY_START_FIELD));
+    holder.former_id = info.get("master_replid2").map(String::from);
+    holder.address = Some(address.clone().into());
+    holder
 }
 
 /// A shard that an earlier session has copied.

@@ -1,27 +1,42 @@
-//! Detects that a source has lost its data since an import or a backup. Performs no I/O.
+//! Detects that a source has lost its data since an import or a backup.
 
-use shoal_archive::Lineage;
 use shoal_observer::Info;
+use shoal_slots::Address;
 
-use crate::remote::Address;
+use crate::lineage::Lineage;
 
 /// The primaries of a source at one time.
-pub(crate) struct Origin(Vec<Holder>);
+#[derive(Debug)]
+pub struct Origin(Vec<Holder>);
 
 /// A primary, and the data that it has reported.
-#[derive(Default)]
-pub(crate) struct Holder {
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Holder {
     /// An ID that changes if the data is replaced: a `run_id`, or a replication ID.
-    pub(crate) id: String,
+    pub id: String,
     /// The ID that `id` is known to continue.
-    pub(crate) former_id: Option<String>,
-    pub(crate) address: Option<Address>,
-    pub(crate) keys: u64,
+    pub former_id: Option<String>,
+    /// The address, if it identifies the primary after a restart.
+    pub address: Option<Address>,
+    /// The number of keys.
+    pub keys: u64,
     /// The value of [`Lineage::EMPTY_START_FIELD`].
-    pub(crate) empty_start: Option<u64>,
+    pub empty_start: Option<u64>,
 }
 
 impl Holder {
+    /// Returns a primary without a former ID and without an address.
+    #[must_use]
+    pub fn new(id: impl Into<String>, keys: u64, empty_start: Option<u64>) -> Self {
+        Self {
+            id: id.into(),
+            keys,
+            empty_start,
+            ..Self::default()
+        }
+    }
+
     fn is_related(&self, old: &Self) -> bool {
         self.id == old.id || self.former_id.as_ref() == Some(&old.id)
     }
@@ -35,7 +50,7 @@ impl FromIterator<Holder> for Origin {
 
 impl Origin {
     /// Describes the processes with these replies to `INFO`.
-    pub(super) fn of<'a>(infos: impl IntoIterator<Item = &'a Info>) -> Self {
+    pub fn of<'a>(infos: impl IntoIterator<Item = &'a Info>) -> Self {
         let process = |info: &Info| {
             Some(Holder {
                 id: info.get("run_id")?.to_owned(),
@@ -48,7 +63,7 @@ impl Origin {
     }
 
     /// Parses `origin`, followed by `<ID>=<keys>[@<empty start>]` for each process.
-    pub(super) fn parse(line: &str) -> Option<Self> {
+    pub fn parse(line: &str) -> Option<Self> {
         let process = |word: &str| {
             let (id, numbers) = word.rsplit_once('=')?;
             let mut numbers = numbers.split('@').map(str::parse);
@@ -63,7 +78,8 @@ impl Origin {
         words.map(process).collect()
     }
 
-    pub(super) fn line(&self) -> String {
+    /// Returns the text that [`Self::parse`] reads.
+    pub fn line(&self) -> String {
         let word = |holder: &Holder| match holder.empty_start {
             Some(time) => format!("{}={}@{time}", holder.id, holder.keys),
             None => format!("{}={}", holder.id, holder.keys),
@@ -73,7 +89,7 @@ impl Origin {
     }
 
     /// Returns whether the source, whose primaries are those of `now`, has lost the data of this time.
-    pub(crate) fn is_lost(&self, now: &Self) -> bool {
+    pub fn is_lost(&self, now: &Self) -> bool {
         self.has_new_empty_start(now) || self.lacks_keys(now) || self.has_empty_successor(now)
     }
 
