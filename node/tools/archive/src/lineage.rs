@@ -1,4 +1,4 @@
-//! Detects a source that has lost its data, before a copy is made to match it.
+//! The thresholds with which [`Origin`](crate::Origin) detects that a source has lost its data.
 
 /// The relation of a source's replication history to the one from which a copy was made.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

@@ -1,4 +1,7 @@
-//! Detects that a source has lost its data since an import or a backup.
+//! Decides whether a source has lost its data since a copy was made.
+//!
+//! Backups, imports, restores and standbys each collect the state of the primaries at two times, and
+//! leave the verdict to [`Origin`].
 
 use shoal_observer::Info;
 use shoal_slots::Address;
@@ -23,6 +26,15 @@ pub struct Holder {
     pub keys: u64,
     /// The value of [`Lineage::EMPTY_START_FIELD`].
     pub empty_start: Option<u64>,
+}
+
+/// The evidence of a loss.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Evidence {
+    /// New primaries lack most keys of those that are gone.
+    MissingKeys,
+    /// A primary has recorded a start without its data.
+    EmptyStart,
 }
 
 impl Holder {
@@ -90,7 +102,16 @@ impl Origin {
 
     /// Returns whether the source, whose primaries are those of `now`, has lost the data of this time.
     pub fn is_lost(&self, now: &Self) -> bool {
-        self.has_new_empty_start(now) || self.lacks_keys(now) || self.has_empty_successor(now)
+        self.evidence_of_loss(now).is_some()
+    }
+
+    /// Like [`Self::is_lost`], but returns the evidence.
+    pub(crate) fn evidence_of_loss(&self, now: &Self) -> Option<Evidence> {
+        if self.lacks_keys(now) || self.has_empty_successor(now) {
+            return Some(Evidence::MissingKeys);
+        }
+        self.has_new_empty_start(now)
+            .then_some(Evidence::EmptyStart)
     }
 
     fn has_new_empty_start(&self, now: &Self) -> bool {

@@ -1,7 +1,9 @@
-//! Detects that the source has lost data, of which a standby or the archive may have the only copy.
+//! Searches an archive for a loss of data at the source, of which a standby or the archive may
+//! have the only copy.
 //!
 //! A loss needs a *handover*, in which slots pass from one track to another. Each is judged by the
 //! archived states directly around it, so later writes and the follower's lag do not matter.
+//! This module collects those states, and [`Origin`] decides.
 
 mod key_counts;
 
@@ -13,8 +15,8 @@ use crate::archive::Archive;
 use crate::error::{Error, Result};
 use crate::format::{Index, PRECISION_MS, Part, Point};
 use crate::io::Io;
-use crate::lineage::Lineage;
 use crate::mark::Mark;
+use crate::origin::{Evidence, Holder, Origin};
 use crate::replay::Place;
 use crate::restore::RestoreConfig;
 use crate::standby::Marker;
@@ -69,6 +71,13 @@ struct Handover {
     is_other_shard: bool,
     /// The place in the new track from which its writes may be an import.
     import: Option<Place>,
+}
+
+/// The empty starts that the primaries before and after a handover have recorded.
+#[derive(Clone, Copy, Default)]
+struct EmptyStarts {
+    old: Option<u64>,
+    new: Option<u64>,
 }
 
 impl Search<'_> {
@@ -231,8 +240,8 @@ impl Search<'_> {
         if handover.new.slots.is_empty() {
             return Ok(None);
         }
-        let lineage = self.keep_alive(handover.lineage(self.archive)).await;
-        let lineage = unless_broken(lineage)?.unwrap_or(Lineage::Unrelated);
+        let starts = self.keep_alive(handover.empty_starts(self.archive)).await;
+        let starts = unless_broken(starts)?.unwrap_or_default();
         // A standby is cheaper to read than the old state, but may have keys that the source had deleted.
         let archived = handover.old.as_ref().filter(|_| self.standby.is_none());
         let (mut new, mut import) = (vec![handover.new.clone()], handover.import);
@@ -246,11 +255,11 @@ impl Search<'_> {
             import = None;
             counts = KeyCounts::take(self, archived, &new, import).await;
         }
-        match (handover.evidence(lineage, &counts?), &handover.old) {
+        match (handover.evidence(starts, &counts?), &handover.old) {
             (Some(evidence), Some(old)) if archived.is_none() => {
                 let exact = KeyCounts::take(self, Some(old), &new, import).await;
                 Ok(unless_broken(exact)?
-                    .map_or(Some(evidence), |it| handover.evidence(lineage, &it)))
+                    .map_or(Some(evidence), |it| handover.evidence(starts, &it)))
             }
             (evidence, _) => Ok(evidence),
         }
@@ -264,31 +273,34 @@ impl Handover {
             .is_some_and(|it| it.point.mark.node == self.new.point.mark.node)
     }
 
-    async fn lineage(&self, archive: &Archive) -> Result<Lineage> {
+    async fn empty_starts(&self, archive: &Archive) -> Result<EmptyStarts> {
         let Some(old) = self.old.as_ref().filter(|_| !self.is_other_shard) else {
-            return Ok(Lineage::Unrelated);
+            return Ok(EmptyStarts::default());
         };
         let Some(start) = archive.empty_start(&self.new.point.snapshot).await? else {
-            return Ok(Lineage::Unrelated);
+            return Ok(EmptyStarts::default());
         };
         // An earlier release stores none, so its absence says nothing about an earlier start.
         let is_later = start > old.point.mark.time.0.unsigned_abs();
         let known = archive.empty_start(&old.point.snapshot).await?;
-        let known = known.or(is_later.then_some(0));
-        Ok(Lineage::of_new_history(&[known], Some(start)))
+        Ok(EmptyStarts {
+            old: known.or(is_later.then_some(0)),
+            new: Some(start),
+        })
     }
 
-    fn evidence(&self, lineage: Lineage, counts: &KeyCounts) -> Option<String> {
+    fn evidence(&self, starts: EmptyStarts, counts: &KeyCounts) -> Option<String> {
         let KeyCounts { old, new, missing } = *counts;
         let others = if self.is_foreign { 0 } else { new };
         let kept = others.max(old - missing);
-        if kept < Lineage::Unrelated.keys_min(old) {
-            return Some(format!(
-                "a new replication history lacks {missing} of {old} keys"
-            ));
-        }
-        (kept < lineage.keys_min(old))
-            .then(|| format!("a shard with {old} keys has started without its data"))
+        let before = Origin::from_iter([Holder::new("old", old, starts.old)]);
+        let after = Origin::from_iter([Holder::new("new", kept, starts.new)]);
+        Some(match before.evidence_of_loss(&after)? {
+            Evidence::MissingKeys => {
+                format!("a new replication history lacks {missing} of {old} keys")
+            }
+            Evidence::EmptyStart => format!("a shard with {old} keys has started without its data"),
+        })
     }
 
     /// Adds the evidence of a migration between `previous` and the index `number`.
