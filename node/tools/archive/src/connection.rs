@@ -9,6 +9,10 @@ use shoal_slots::Address;
 use crate::action::{Action, ConnectionId};
 use crate::error::{Error, Result};
 use crate::io::{Io, Socket, suspend};
+use crate::link::{Link, LinkError, encode};
+
+/// The longest silence of a server that executes a pipeline of [`Link::exchange`].
+const PIPELINE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A connection, which closes when it is dropped. Drop it after an error, because replies may be
 /// outstanding.
@@ -62,16 +66,22 @@ impl Connection {
 
     /// Returns the next reply, which may be an error reply.
     pub(crate) async fn reply(&mut self) -> Result<Frame> {
+        let reply = self.reply_within(self.timeout).await;
+        reply.map_err(|reason| self.unavailable(&reason))
+    }
+
+    /// Like [`Self::reply`], but fails after a silence of `timeout`, and only with the reason.
+    async fn reply_within(&mut self, timeout: Duration) -> Result<Frame, String> {
         loop {
             let decoded = self.decoder.decode(&mut self.input);
-            if let Some(frame) = decoded.map_err(|error| self.unavailable(&error.to_string()))? {
+            if let Some(frame) = decoded.map_err(|error| error.to_string())? {
                 return Ok(frame);
             }
-            let deadline = self.io.now() + self.timeout;
+            let deadline = self.io.now() + timeout;
             loop {
-                match self.receive().map_err(|reason| self.unavailable(&reason))? {
+                match self.receive()? {
                     Some(bytes) => break self.input.extend_from_slice(&bytes),
-                    None if self.io.is_due(deadline) => return Err(self.unavailable("timed out")),
+                    None if self.io.is_due(deadline) => return Err("timed out".into()),
                     None => suspend().await,
                 }
             }
@@ -132,6 +142,33 @@ impl Connection {
 
     pub(crate) fn unavailable(&self, reason: &str) -> Error {
         Error::Unavailable(self.address.clone(), reason.into())
+    }
+
+    /// Classifies the failure of a call of [`Link`].
+    pub(crate) fn error(&self, error: LinkError) -> Error {
+        match error {
+            LinkError::Unreachable(reason) => self.unavailable(&reason),
+            LinkError::Refused(reply) => Error::of_reply(&self.address, reply.as_bytes()),
+        }
+    }
+}
+
+impl Link for Connection {
+    async fn exchange(&mut self, request: &[u8], count: usize) -> Result<Vec<Frame>, LinkError> {
+        self.send(request.to_vec());
+        let mut replies = Vec::with_capacity(count);
+        while replies.len() < count {
+            let reply = self.reply_within(PIPELINE_TIMEOUT).await;
+            replies.push(reply.map_err(LinkError::Unreachable)?);
+        }
+        Ok(replies)
+    }
+
+    async fn request(&mut self, args: &[&str]) -> Result<Frame, LinkError> {
+        self.send(encode(args));
+        let reply = self.reply_within(self.timeout).await;
+        let reply = reply.map_err(LinkError::Unreachable)?;
+        LinkError::check(&reply).map(|()| reply)
     }
 }
 

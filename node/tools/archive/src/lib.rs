@@ -15,6 +15,7 @@ mod format;
 mod io;
 mod libraries;
 mod lineage;
+mod link;
 mod listing;
 mod loss;
 mod mark;
@@ -44,11 +45,15 @@ pub use error::Error;
 pub use event::{Event, Flush, Listing, Plan, ReadEvent, Status};
 #[doc(hidden)]
 pub use lineage::Lineage;
+#[doc(hidden)]
+pub use link::{Link, LinkError};
 pub use mark::{Mark, TrackId};
 #[doc(hidden)]
 pub use origin::{Holder, Origin};
 #[doc(hidden)]
 pub use piece::{PIECE_LEN, Piece, Splitter};
+#[doc(hidden)]
+pub use probe::{is_in_cluster, slot_map};
 pub use reader::ReadConfig;
 pub use restore::RestoreConfig;
 pub use standby::StandbyConfig;

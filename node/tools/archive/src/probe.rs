@@ -7,13 +7,18 @@ use shoal_gossip::nodes_conf::{NodeLine, OpenSlot};
 use shoal_gossip::wire::NodeFlags;
 use shoal_observer::Info;
 use shoal_resp::Frame;
-use shoal_slots::topology::{Shard, TopologyError, TopologyNode, parse_nodes, parse_slots};
-use shoal_slots::{Address, DatabaseLayout, DatabaseSet, Host, NodeId, SlotSet, UnixMillis};
+use shoal_slots::topology::{
+    Shard, Topology, TopologyError, TopologyNode, parse_nodes, parse_slots,
+};
+use shoal_slots::{
+    Address, DatabaseLayout, DatabaseSet, Host, NodeId, SlotMap, SlotSet, UnixMillis,
+};
 
 use crate::connection::{Connection, text};
 use crate::error::Result;
 use crate::io::Io;
 use crate::lineage::Lineage;
+use crate::link::{Link, LinkError};
 use crate::mark::Mark;
 
 /// The state of a node at one moment.
@@ -153,15 +158,44 @@ pub(crate) async fn connect(io: &Io, address: &Address) -> Result<(Connection, b
     // Without the first command, a node with `sentinel-port` appears to be standalone.
     connection.send_lines(&["CLIENT CAPA cluster", "INFO cluster"]);
     connection.reply().await?;
-    let is_cluster = match Info::from(&connection.success().await?).get("cluster_enabled") {
-        Some(flag) => flag == "1",
-        None => {
-            let error = connection.query("CLUSTER INFO").await.err();
-            let error = error.map(|it| it.to_string()).unwrap_or_default();
-            !error.contains("cluster support disabled") && !error.contains("unknown command")
-        }
-    };
+    let info = Info::from(&connection.success().await?);
+    let is_cluster = is_in_cluster(&mut connection, &info).await;
+    let is_cluster = is_cluster.map_err(|error| connection.error(error))?;
     Ok((connection, is_cluster))
+}
+
+/// Returns whether the server that has sent `info`, with the Cluster section, is in cluster mode.
+///
+/// # Errors
+/// Fails if the server shows neither, because taking a cluster node for a standalone server would
+/// omit the other shards.
+pub async fn is_in_cluster(link: &mut impl Link, info: &Info) -> Result<bool, LinkError> {
+    if let Some(flag) = info.get("cluster_enabled") {
+        return Ok(flag == "1");
+    }
+    let is_standalone = |why: &str| {
+        let texts = ["cluster support disabled", "unknown command"];
+        texts.iter().any(|text| why.contains(text))
+    };
+    match link.request(&["CLUSTER", "SLOTS"]).await {
+        Ok(_) => Ok(true),
+        Err(LinkError::Refused(why)) if is_standalone(&why) => Ok(false),
+        Err(LinkError::Refused(why)) => Err(LinkError::Refused(format!(
+            "{why}. Cannot determine whether the server is in a cluster, because its INFO has no \
+             cluster_enabled. Permit CLUSTER SLOTS"
+        ))),
+        Err(error) => Err(error),
+    }
+}
+
+/// Returns the slot map of the cluster node at `host`.
+pub async fn slot_map(link: &mut impl Link, host: &str) -> Result<SlotMap, LinkError> {
+    Ok(SlotMap::from_topology(&topology(link).await?, host, false))
+}
+
+async fn topology(link: &mut impl Link) -> Result<Topology, LinkError> {
+    let reply = link.request(&["CLUSTER", "SLOTS"]).await?;
+    parse_slots(&reply).map_err(|error| LinkError::Unreachable(error.to_string()))
 }
 
 /// A node of a cluster, as another node lists it.
@@ -227,8 +261,8 @@ fn parse_members(nodes: &str, slots: &Frame, host: &str) -> Result<Vec<Member>, 
 
 /// Returns the nodes that `CLUSTER SLOTS` lists, each with the slots of its shard.
 pub(crate) async fn serving_members(connection: &mut Connection) -> Result<Vec<(Member, SlotSet)>> {
-    let topology = parse_slots(&connection.query("CLUSTER SLOTS").await?);
-    let topology = topology.map_err(|error| connection.unavailable(&error.to_string()))?;
+    let topology = topology(connection).await;
+    let topology = topology.map_err(|error| connection.error(error))?;
     let mut members = Vec::new();
     for shard in &topology.shards {
         members.extend(nodes_of(shard).enumerate().filter_map(|(index, node)| {

@@ -4,11 +4,11 @@ use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use shoal_archive::piece::{PIECE_LEN, Piece, split};
+use shoal_archive::slot_map;
 use shoal_archive::writer::Refusal;
 use shoal_observer::Info;
 use shoal_rdb::VERSION_WITH_FIELD_TTLS;
 use shoal_resp::{Frame, write_command};
-use shoal_slots::topology::parse_slots;
 use shoal_slots::{DatabaseSet, Slot, SlotMap, SlotSet};
 
 use super::entry::{Entry, expires_in};
@@ -83,7 +83,7 @@ impl Servers {
         if is_cluster {
             let info = client.query(&["CLUSTER", "INFO"]).await;
             unsharded = DatabaseSet::from_cluster_info(&info.unwrap_or_default());
-            let map = slot_map(&mut client, &access, seed).await;
+            let map = slot_map(&mut client, &seed.host).await;
             slots = map.map_err(|why| format!("{seed}: {why}"))?;
             addresses = slots.primaries().map(Address::from).collect();
             if addresses.is_empty() {
@@ -291,19 +291,6 @@ impl Servers {
         }
         Ok(libraries)
     }
-}
-
-/// Reads `CLUSTER SLOTS` from a client that is connected to `node`.
-pub(super) async fn slot_map(
-    client: &mut Client,
-    access: &Access,
-    node: &Address,
-) -> Result<SlotMap, String> {
-    let reply = client.query_frame(&["CLUSTER", "SLOTS"]).await;
-    let reply = reply.map_err(|failure| failure.to_string())?;
-    let topology = parse_slots(&reply).map_err(|error| error.to_string())?;
-    let tls = access.has_tls();
-    Ok(SlotMap::from_topology(&topology, &node.host, tls))
 }
 
 /// Returns the slots that `primary` serves in `map`.

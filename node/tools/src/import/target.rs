@@ -1,20 +1,17 @@
 //! The target cluster of an import, which drives a [`Writer`].
 
 use shoal_archive::writer::{WriteConfig, Writer};
-use shoal_archive::{Error, Task};
+use shoal_archive::{Error, Task, is_in_cluster, slot_map};
 use shoal_observer::Info;
 use shoal_resp::Frame;
-use shoal_slots::topology::parse_slots;
-use shoal_slots::{Address as NodeAddress, SLOT_COUNT, SlotSet};
+use shoal_slots::{Address as NodeAddress, SLOT_COUNT};
 
 use super::info::free_memory;
 use super::keyspace::{self, Keyspace};
 use super::scan::Budget;
 use crate::archive::Driver;
 use crate::remote::sentinels::{master_names, primary_of};
-use crate::remote::{
-    Access, Address, Client, Failure, bypass_proxy, field, is_in_cluster, text_of,
-};
+use crate::remote::{Access, Address, Client, Failure, bypass_proxy, field, text_of};
 
 pub(super) struct Target {
     access: Access,
@@ -206,16 +203,8 @@ async fn check_writable(
             None => Ok(()),
         };
     }
-    let reply = client
-        .query_frame(&["CLUSTER", "SLOTS"])
-        .await
-        .map_err(failed)?;
-    let topology = parse_slots(&reply).map_err(|error| format!("{seed}: {error}"))?;
-    let ranges = topology
-        .shards
-        .iter()
-        .flat_map(|it| it.slots.iter().cloned());
-    match SlotSet::from_iter(ranges).len() {
+    let slots = slot_map(client, &seed.host).await;
+    match slots.map_err(|error| failed(error.into()))?.covered() {
         covered if covered == usize::from(SLOT_COUNT) => Ok(()),
         covered => Err(format!(
             "The target cluster at {seed} serves only {covered} of {SLOT_COUNT} slots. Assign all \
@@ -237,6 +226,7 @@ pub(super) async fn connect_seed(
     let mut client = connect(access, seed).await?;
     let info = client.info(&["INFO", "cluster"]).await;
     let info = info.map_err(|failure| format!("{seed}: {failure}"))?;
-    let is_cluster = is_in_cluster(&mut client, seed, &info).await?;
+    let is_cluster = is_in_cluster(&mut client, &info).await;
+    let is_cluster = is_cluster.map_err(|error| format!("{seed}: {error}"))?;
     Ok((client, is_cluster))
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
 use shoal_acl::{HandshakeStep, NodeHandshake, NodeLogin};
+use shoal_archive::{Link, LinkError};
 use shoal_observer::Info;
 use shoal_observer::reply::{Topology, text_of};
 use shoal_platform::error_text;
@@ -64,6 +65,24 @@ impl From<io::Error> for Failure {
 impl From<Elapsed> for Failure {
     fn from(_: Elapsed) -> Self {
         Self::Unreachable("request timed out".into())
+    }
+}
+
+impl From<LinkError> for Failure {
+    fn from(error: LinkError) -> Self {
+        match error {
+            LinkError::Refused(text) => Self::Refused(text),
+            other => Self::Unreachable(other.to_string()),
+        }
+    }
+}
+
+impl From<Failure> for LinkError {
+    fn from(failure: Failure) -> Self {
+        match failure {
+            Failure::Unreachable(reason) => Self::Unreachable(reason),
+            Failure::Refused(text) => Self::Refused(text),
+        }
     }
 }
 
@@ -336,6 +355,16 @@ impl Client {
     /// Completes when the node closes the connection or sends unsolicited data.
     pub(crate) async fn closed(&mut self) {
         let _ = self.stream.read_buf(&mut self.input).await;
+    }
+}
+
+impl Link for Client {
+    async fn exchange(&mut self, request: &[u8], count: usize) -> Result<Vec<Frame>, LinkError> {
+        Ok(Self::exchange(self, request, count).await?)
+    }
+
+    async fn request(&mut self, args: &[&str]) -> Result<Frame, LinkError> {
+        Ok(self.query_frame(args).await?)
     }
 }
 

@@ -1,9 +1,9 @@
 //! The servers behind an address: a cluster, or a standalone server with its replicas.
 
 use futures_util::future::join_all;
+use shoal_archive::is_in_cluster;
 use shoal_lifecycle::{Cluster, Node, State};
 use shoal_observer::Info;
-use shoal_observer::readiness::is_cluster_node;
 use shoal_slots::NodeId;
 
 use super::{Access, Address, Client, Failure, survey};
@@ -44,7 +44,8 @@ impl Deployment {
         let failed = |failure| format!("{address}: {failure}");
         let mut client = Client::connect(access, address).await.map_err(failed)?;
         let info = client.info(&["INFO"]).await.map_err(failed)?;
-        match is_in_cluster(&mut client, address, &info).await? {
+        let is_cluster = is_in_cluster(&mut client, &info).await;
+        match is_cluster.map_err(|error| failed(error.into()))? {
             true => survey(access, address).await.map(Self::Cluster),
             false => Ok(Self::Standalone(address.clone(), info)),
         }
@@ -130,30 +131,6 @@ impl From<&Node> for Server {
                 _ => Some("the node has left the cluster".into()),
             },
         }
-    }
-}
-
-/// Returns whether the server at `address`, which has sent `info` to `client`, is in cluster mode.
-pub(crate) async fn is_in_cluster(
-    client: &mut Client,
-    address: &Address,
-    info: &Info,
-) -> Result<bool, String> {
-    if info.get("cluster_enabled").is_some() {
-        return Ok(is_cluster_node(info));
-    }
-    // Taking a cluster node for a standalone server would omit the other shards.
-    let is_standalone = |why: &str| {
-        let texts = ["cluster support disabled", "unknown command"];
-        texts.iter().any(|text| why.contains(text))
-    };
-    match client.query_frame(&["CLUSTER", "SLOTS"]).await {
-        Ok(_) => Ok(true),
-        Err(Failure::Refused(why)) if is_standalone(&why) => Ok(false),
-        Err(failure) => Err(format!(
-            "Cannot determine whether {address} is in a cluster, because its INFO has no \
-             cluster_enabled. Permit CLUSTER SLOTS: {failure}"
-        )),
     }
 }
 

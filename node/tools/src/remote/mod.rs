@@ -27,7 +27,7 @@ pub(crate) use access::{
 pub(crate) use address::Address;
 pub(crate) use client::{Client, Failure, encode};
 pub(crate) use comparison::Comparison;
-pub(crate) use deployment::{Deployment, Role, Server, is_in_cluster};
+pub(crate) use deployment::{Deployment, Role, Server};
 pub(crate) use endpoint::Endpoint;
 pub(crate) use endpoints::Endpoints;
 pub(crate) use member::{parse_member, resolve_dead_members};

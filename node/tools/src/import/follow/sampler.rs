@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::io::Write;
 
 use bytes::Bytes;
+use shoal_archive::slot_map;
 use shoal_archive::writer::{Refusal, is_forbidden};
 use shoal_observer::Info;
 use shoal_rdb::{Family, VERSION_MAX, Value};
@@ -19,7 +20,7 @@ use crate::import::entry::{expires_in, write_payload};
 use crate::import::info::{free_memory, predates_functions};
 use crate::import::keyspace::{self, Keyspace};
 use crate::import::scan::{Budget, Scan};
-use crate::import::servers::{slot_map, slots_of};
+use crate::import::servers::slots_of;
 use crate::import::source::{PAYLOAD_MAX, TOO_LONG, convert_payload};
 use crate::remote::{Access, Address, Client, Failure, encode};
 
@@ -129,8 +130,8 @@ impl Sampler {
     /// Returns the slots that the primary serves now.
     pub(super) async fn slots(&mut self) -> Result<SlotSet, Failure> {
         let (mut client, db) = self.take_connection().await?;
-        let map = slot_map(&mut client, &self.access, &self.address).await;
-        let map = map.map_err(Failure::Unreachable)?;
+        let map = slot_map(&mut client, &self.address.host).await;
+        let map = map.map_err(|error| Failure::Unreachable(error.to_string()))?;
         self.connection = Some((client, db));
         Ok(slots_of(&map, &self.address))
     }
