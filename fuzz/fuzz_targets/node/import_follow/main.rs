@@ -50,29 +50,9 @@ mod follow {
 }
 
 pub(crate) mod import {
-    pub(crate) mod compare {
-        pub(crate) const TTL_SLACK_MS: i64 = 1;
-
-        /// Compares two payloads. The values of this target have only one encoding.
-        pub(crate) fn is_same(one: &[u8], other: &[u8]) -> bool {
-            one == other
-        }
-    }
-
-    pub(crate) mod entry {
-        pub(crate) fn explain_rejection(_: &[u8], error: &str) -> String {
-            error.into()
-        }
-    }
-
     pub(crate) mod source {
-        pub(crate) struct KeyError;
-
-        impl KeyError {
-            #[expect(clippy::new_ret_no_self, reason = "the replay needs only the text")]
-            pub(crate) fn new(db: u32, key: &[u8], reason: &str) -> String {
-                format!("key '{}' in database {db}: {reason}", key.escape_ascii())
-            }
+        pub(crate) const fn now_ms() -> i64 {
+            0
         }
     }
 }

@@ -36,7 +36,19 @@ pub enum Action {
 
 /// Identifies a connection within one task.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
-pub struct ConnectionId(pub(crate) u64);
+pub struct ConnectionId {
+    pub(crate) number: u64,
+    pub(crate) is_import_source: bool,
+}
+
+impl ConnectionId {
+    /// Returns whether the connection leads to the source of an import, which has its own login.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_import_source(self) -> bool {
+        self.is_import_source
+    }
+}
 
 /// Identifies a [`Request`] within one task.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]

@@ -28,7 +28,22 @@ pub(crate) struct Connection {
 
 impl Connection {
     pub(crate) fn open(io: &Io, address: &Address) -> Self {
-        let id = ConnectionId(io.random());
+        Self::open_with(io, address, false, Limits::default())
+    }
+
+    /// Connects to the source of an import.
+    pub(crate) fn open_source(io: &Io, address: &Address) -> Self {
+        // A reply to `DUMP` can be longer than the longest argument of a request.
+        let mut limits = Limits::default();
+        limits.bulk_len_max = u32::MAX.into();
+        Self::open_with(io, address, true, limits)
+    }
+
+    fn open_with(io: &Io, address: &Address, is_import_source: bool, limits: Limits) -> Self {
+        let id = ConnectionId {
+            number: io.random(),
+            is_import_source,
+        };
         io.mailbox().sockets.insert(id, Socket::default());
         io.act(Action::Connect(id, address.clone()));
         Self {
@@ -37,7 +52,7 @@ impl Connection {
             timeout: Duration::from_secs(5),
             id,
             input: BytesMut::new(),
-            decoder: Decoder::new(Limits::default()),
+            decoder: Decoder::new(limits),
         }
     }
 
@@ -77,12 +92,17 @@ impl Connection {
             if let Some(frame) = decoded.map_err(|error| error.to_string())? {
                 return Ok(frame);
             }
-            let deadline = self.io.now() + timeout;
+            let mut deadline = self.io.now() + timeout;
+            let mut is_first_wait = true;
             loop {
                 match self.receive()? {
                     Some(bytes) => break self.input.extend_from_slice(&bytes),
                     None if self.io.is_due(deadline) => return Err("timed out".into()),
                     None => suspend().await,
+                }
+                // The time of the first poll is outdated if a file has blocked the task since.
+                if core::mem::take(&mut is_first_wait) {
+                    deadline = self.io.now() + timeout;
                 }
             }
         }

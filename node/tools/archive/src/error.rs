@@ -77,6 +77,10 @@ pub enum Error {
         /// The last restorable second before each loss that has one, oldest first.
         before: Vec<UnixMillis>,
     },
+    /// An import is incomplete, as described.
+    #[doc(hidden)]
+    #[error("{0}")]
+    Import(String),
 }
 
 impl Error {

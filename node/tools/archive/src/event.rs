@@ -59,7 +59,7 @@ pub enum Event {
         /// The unsharded databases in those slots.
         databases: Vec<u32>,
     },
-    /// A restore has not written this key, because the target has one of that name.
+    /// A restore or an import has not written this key, because the target has one of that name.
     #[non_exhaustive]
     Kept {
         /// The key's database in the target.
@@ -88,6 +88,9 @@ pub enum Event {
         /// The last time that a follower has reported as [`Self::Compared`].
         last: Option<UnixMillis>,
     },
+    /// An event of [`Task::import`](crate::Task::import).
+    #[doc(hidden)]
+    Import(crate::import::ImportEvent),
 }
 
 /// The state of an archiver.

@@ -18,6 +18,7 @@ use shoal_slots::{Address, Instant, Now, UnixMillis};
 
 use crate::action::{Action, ConnectionId, Request, RequestId, Response, StoreError};
 use crate::event::Event;
+use crate::import::DatabaseMode;
 
 /// A handle to the mailbox.
 #[derive(Clone)]
@@ -41,6 +42,8 @@ pub(crate) struct Mailbox {
     pub(crate) wants_snapshots: bool,
     /// The address that replaces the configured one of the source.
     pub(crate) relocation: Option<Address>,
+    /// The driver's answer to an import.
+    pub(crate) database_mode: Option<DatabaseMode>,
 }
 
 #[derive(Default)]

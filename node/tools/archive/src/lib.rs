@@ -12,6 +12,8 @@ mod database_map;
 mod error;
 mod event;
 mod format;
+#[doc(hidden)]
+pub mod import;
 mod io;
 mod libraries;
 mod lineage;

@@ -4,6 +4,7 @@ use core::fmt;
 use core::ops::ControlFlow;
 use core::pin::Pin;
 use core::task::{Context, Poll, Waker};
+use std::rc::Rc;
 
 use shoal_keyspace::Extensions;
 use shoal_slots::{Address, Now};
@@ -13,6 +14,7 @@ use crate::archiver::{self, ArchiveConfig};
 use crate::error::Result;
 #[cfg(doc)]
 use crate::event::Event;
+use crate::import::{self, DatabaseMode, ImportConfig, Input, Storage};
 use crate::io::{Io, Job};
 use crate::reader::{self, ReadConfig};
 use crate::restore::{self, RestoreConfig};
@@ -81,6 +83,20 @@ impl Task {
     #[must_use]
     pub fn read(config: ReadConfig, seed: u64) -> Self {
         Self::new(seed, |io| reader::run(io, config))
+    }
+
+    /// Creates an import, which resumes from the state in `storage`. It succeeds only if its last
+    /// comparison has found nothing to copy.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn import(config: ImportConfig, input: Input, storage: Rc<dyn Storage>, seed: u64) -> Self {
+        Self::new(seed, |io| import::run(io, config, input, storage))
+    }
+
+    /// Answers [`ImportEvent::ModeNeeded`](import::ImportEvent::ModeNeeded).
+    #[doc(hidden)]
+    pub fn choose_database_mode(&mut self, mode: DatabaseMode) {
+        self.io.mailbox().database_mode = Some(mode);
     }
 
     /// Creates a task that runs `procedure`, which may wait only for its writer.

@@ -27,6 +27,8 @@ const OBJECT_LEN_MAX: u64 = 4 << 30;
 pub(crate) struct Driver {
     pub(crate) task: Task,
     access: Access,
+    /// The login for the source of an import.
+    pub(crate) source_access: Access,
     clock: Clock,
     connections: BTreeMap<ConnectionId, Connection>,
     inputs: (UnboundedSender<Input>, UnboundedReceiver<Input>),
@@ -42,6 +44,7 @@ impl Driver {
         Self {
             task,
             access,
+            source_access: Access::default(),
             clock: Clock::start(),
             connections: BTreeMap::new(),
             inputs: unbounded_channel(),
@@ -87,7 +90,11 @@ impl Driver {
     async fn perform(&mut self, action: Action) {
         match action {
             Action::Connect(id, address) => {
-                let (access, inputs) = (self.access.clone(), self.inputs.0.clone());
+                let access = match id.is_import_source() {
+                    true => self.source_access.clone(),
+                    false => self.access.clone(),
+                };
+                let inputs = self.inputs.0.clone();
                 let connection = Connection::open(id, access, (&address).into(), inputs);
                 self.connections.insert(id, connection);
             }

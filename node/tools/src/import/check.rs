@@ -4,18 +4,20 @@ use std::fmt;
 
 use serde_json::json;
 use shoal_archive::Piece;
+use shoal_archive::import::{
+    Batch, CopyErrors, EXTENDED_STREAM_UNSUPPORTED, KeyError, Network, TargetDatabases, check_fit,
+    describe_dump_error, is_extended_stream, read_payload,
+};
+use shoal_archive::writer::parse_libraries;
 use shoal_rdb::Value;
 use shoal_resp::Frame;
 
-use super::Options;
 use super::cut_over_record::CutOverRecord;
-use super::entry::{Databases, EXTENDED_STREAM_UNSUPPORTED, is_extended_stream, read_payload};
-use super::functions;
 use super::modules::TargetTypes;
-use super::plan::{TargetDatabases, check_fit};
-use super::report::{CopyErrors, bar};
-use super::source::{Batch, KeyError, Source, describe_dump_error};
-use super::target::{Target, connect};
+use super::report::bar;
+use super::source::Source;
+use super::target::Target;
+use super::{Databases, Options};
 use crate::console::Console;
 use crate::remote::{Address, Client, field, text_of};
 use crate::terminal::plural;
@@ -39,8 +41,8 @@ pub(super) async fn run(
         source.keep_only_db0();
     }
     let mut users = None;
-    if let Source::Servers(servers, access, _) = &source {
-        let listed = acl_users(&mut connect(access, servers.first_node()).await?).await;
+    if let Some((servers, access)) = source.servers() {
+        let listed = acl_users(&mut access.connect(servers.first_node()).await?).await;
         console.warn(&match &listed {
             Ok(names) if names.is_empty() => "The configuration is not copied".into(),
             Ok(names) => format!(
@@ -137,10 +139,11 @@ pub(super) async fn obstacles(
     target: &mut Target,
 ) -> Result<Vec<String>, String> {
     let databases = options.conflicts.databases.unwrap_or(Databases::Same);
-    let available = TargetDatabases::of(target, &options.conflicts).await?;
-    let fit = check_fit(databases, &source.databases(), &available);
+    let available =
+        TargetDatabases::new(target.databases().await?, options.conflicts.database_map()?);
+    let fit = check_fit(databases.into(), &source.databases(), &available);
     let mut obstacles = Vec::from_iter(fit.err());
-    obstacles.extend(source.check_databases_known(databases).err());
+    obstacles.extend(source.check_databases_known(databases.into()).err());
     if !options.follow.enabled {
         let keys = target.count().await?;
         if keys > 0 && !options.conflicts.replace && !options.conflicts.keep {
@@ -151,7 +154,7 @@ pub(super) async fn obstacles(
         }
         return Ok(obstacles);
     }
-    let Source::Servers(servers, access, _) = source else {
+    let Some((servers, access)) = source.servers() else {
         return Ok(vec!["--follow needs a running server, not a file".into()]);
     };
     if matches!(databases, Databases::Merge | Databases::Prefix) {
@@ -162,11 +165,12 @@ pub(super) async fn obstacles(
         );
     }
     if let Some(node) = servers.node_without_key_counts() {
-        obstacles.push(missing_info_error(node, "Keyspace section"));
+        obstacles.push(missing_info_error(&node.into(), "Keyspace section"));
     }
     let mut targets = target.info("server").await?;
     targets.extend(target.info("replication").await?);
-    for (node, info) in servers.nodes() {
+    for (address, info) in servers.nodes() {
+        let node = &Address::from(address);
         let is_shared = |name| {
             let value = info.get(name);
             value.is_some() && targets.iter().any(|(_, it)| it.get(name) == value)
@@ -181,7 +185,7 @@ pub(super) async fn obstacles(
         } else if info.get("role") != Some("master") {
             obstacles.push(replica_error(node));
         }
-        let denial = psync_denial(&mut connect(access, node).await?).await;
+        let denial = psync_denial(&mut access.connect(address).await?).await;
         obstacles.extend(denial.map(|why| psync_error(node, &why)));
     }
     let modes = target
@@ -227,11 +231,11 @@ pub(super) struct Contents {
 impl Contents {
     pub(super) async fn of(target: &mut Target) -> Result<Self, String> {
         let lists = target
-            .broadcast(&functions::LIST.map(str::as_bytes))
+            .broadcast(&[b"FUNCTION", b"LIST", b"WITHCODE"])
             .await?;
         let mut counts = lists
             .iter()
-            .map(|it| Some(functions::parse_list(it)?.len() as u64));
+            .map(|it| Some(parse_libraries(it)?.len() as u64));
         Ok(Self {
             libraries: counts.try_fold(0, |most: u64, count| Some(most.max(count?))),
             keys: target.count().await?,
@@ -295,10 +299,10 @@ pub(super) async fn missing_users(
     source: &Source,
     target: &mut Target,
 ) -> Result<Option<String>, String> {
-    let Source::Servers(servers, access, _) = source else {
+    let Some((servers, access)) = source.servers() else {
         return Ok(None);
     };
-    let mut names = match connect(access, servers.first_node()).await {
+    let mut names = match access.connect(servers.first_node()).await {
         Ok(mut client) => acl_users(&mut client).await.unwrap_or_default(),
         Err(_) => Vec::new(),
     };

@@ -8,7 +8,7 @@ use std::{fs, io};
 
 use indicatif::HumanDuration;
 
-use super::journal::Journal;
+use super::state_files::StateFiles;
 use super::target::Target;
 use crate::remote::text_of;
 
@@ -23,7 +23,7 @@ impl CutOverRecord {
         let nodes = replies.first().map(text_of).unwrap_or_default();
         let ids = nodes.lines().filter_map(|line| line.split(' ').next());
         let paths = ids
-            .map(|id| Journal::default_path("cut-over", id))
+            .map(|id| StateFiles::default_path("cut-over", id))
             .collect();
         Ok(Self { paths })
     }

@@ -1,36 +1,19 @@
 //! `shoal import`: copies a server, a cluster or an RDB file into a cluster, and verifies the copy.
 //!
-//! With `--follow`, the tool replicates the source; see `follow`. Otherwise, the tool is an
-//! ordinary client: it sends `SCAN` and `DUMP` to the source and `RESTORE` to the target. It then
-//! works with any server that has these commands, without access to its files. Each batch is read
-//! while the previous one is written.
+//! With `--follow`, the tool replicates the source; see `follow`. Otherwise, `runner` drives the
+//! import of `shoal-archive`, which works with any server that has `SCAN` and `DUMP`.
 
 mod check;
-mod compare;
-mod copy;
 mod cut_over_record;
-mod deletions;
-mod entry;
 mod follow;
-mod functions;
-mod info;
-mod journal;
-mod keyspace;
-mod large_compare;
-mod large_read;
 mod modules;
-mod names;
-mod plan;
-mod progress;
 mod rdb_items;
 mod report;
 pub(crate) mod restore;
-mod room;
-mod samples;
-mod scan;
-mod servers;
+mod runner;
 pub(crate) mod snapshot;
 mod source;
+mod state_files;
 mod target;
 
 use std::cell::Cell;
@@ -38,22 +21,21 @@ use std::io::{IsTerminal, stdin};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{Args, Parser};
+use clap::{Args, Parser, ValueEnum};
 use shoal_archive::DatabaseMap;
+use shoal_archive::import::{DatabaseMode, ImportConfig, ImportEvent, check_room};
+use shoal_archive::writer::Demand;
 
 use crate::console::{Console, ConsoleOptions};
+use crate::extensions::extensions;
 use crate::remote::sentinels::{Lookup, SentinelOptions};
-use crate::remote::{Endpoint, Login, SourceLogin};
-use crate::terminal::{self, plural};
+use crate::remote::{Address, Endpoint, Login, SourceLogin};
+use crate::terminal;
 use cut_over_record::CutOverRecord;
-use deletions::CopiedKeys;
-use entry::Databases;
-use journal::Journal;
-use names::MergedNames;
-use plan::{Existing, TargetDatabases, plan};
-use report::CopyErrors;
-use samples::Samples;
-use source::{Position, Seed, Source};
+use report::Report;
+use runner::Runner;
+use source::Seed;
+use state_files::StateFiles;
 use target::Target;
 
 /// The exit code for a failure after which the cluster is in use, and must not be flushed.
@@ -113,7 +95,42 @@ struct Conflicts {
     keep: bool,
 }
 
+/// The handling of source databases other than 0.
+#[derive(Clone, Copy, Debug, Eq, PartialEq, ValueEnum)]
+enum Databases {
+    /// Keep the database numbers. The cluster must have enough databases.
+    Same,
+    /// Copy all keys into database 0. If names collide, the lowest database wins and the other keys
+    /// are counted in the summary.
+    Merge,
+    /// Copy all keys into database 0, renaming key `a` of database 3 to `db3:a`.
+    Prefix,
+    /// Copy only database 0.
+    Skip,
+}
+
+impl From<Databases> for DatabaseMode {
+    fn from(databases: Databases) -> Self {
+        match databases {
+            Databases::Same => Self::Same,
+            Databases::Merge => Self::Merge,
+            Databases::Prefix => Self::Prefix,
+            Databases::Skip => Self::Skip,
+        }
+    }
+}
+
 impl Conflicts {
+    fn config(&self, target: &Address) -> Result<ImportConfig, String> {
+        let mut config = ImportConfig::new(target.clone().into());
+        config.databases = self.databases.map(Into::into);
+        config.map = self.database_map()?;
+        config.replace = self.replace;
+        config.keep = self.keep;
+        config.extensions = extensions().clone();
+        Ok(config)
+    }
+
     fn database_map(&self) -> Result<DatabaseMap, String> {
         match &self.map_database[..] {
             [] => Ok(DatabaseMap::default()),
@@ -176,11 +193,12 @@ async fn import(
 ) -> Result<String, String> {
     let address = &options.target.address;
     let (text, access) = (&options.source, options.login.prepare(&options.target)?);
-    let mut target = Target::open_for(access, address.clone(), Source::is_file(text)).await?;
-    let (mut source, name) = if Source::is_file(text) {
+    let is_file = source::is_file(text);
+    let mut target = Target::open_for(access, address.clone(), is_file).await?;
+    let (mut source, seed, name) = if is_file {
         // Canonicalize the path, so that the state file gets the same name from any directory.
         let name = std::fs::canonicalize(text).map_or(text.clone(), |it| it.display().to_string());
-        (Source::open_file(text.as_ref())?, name)
+        (source::open_file(text.as_ref())?, None, name)
     } else {
         let endpoint: Endpoint = text.parse()?;
         let access = (options.source_login).prepare(&endpoint, &options.login, &options.target)?;
@@ -200,7 +218,7 @@ async fn import(
             true => lookup.any(|text| console.warn(text)).await?,
             false => lookup.named().await?,
         };
-        let (name, seed) = match sentinels {
+        let (name, mut seed) = match sentinels {
             Some(found) => (
                 format!("{name}/{}", found.name),
                 Seed::Sentinels(Box::new(found)),
@@ -208,13 +226,13 @@ async fn import(
             None => (name, Seed::Node(endpoint.address)),
         };
         let is_unidentified = matches!(seed, Seed::Node(_));
-        let source = Source::open_servers(seed, access).await.map_err(|why| {
+        let source = seed.open(access).await.map_err(|why| {
             match is_unidentified && (why.contains("NOAUTH") || why.contains("WRONGPASS")) {
                 true => format!("{why}\nFor a Sentinel with its own login, add --sentinel-pass"),
                 false => why,
             }
         });
-        (source?, name)
+        (source?, Some(seed), name)
     };
     source.warnings().iter().for_each(|it| console.warn(it));
     if options.check {
@@ -224,168 +242,30 @@ async fn import(
         console.warn(&warning);
     }
     if options.follow.enabled {
-        let conflicts = &options.conflicts;
-        room::check(&mut source, &mut target, conflicts, conflicts.databases).await?;
-        return follow::run(options, &source, target, console, has_switched).await;
+        let config = options.conflicts.config(address)?;
+        let mut report = Report::new(console);
+        let check = async |demand: Demand| {
+            let checked = target.run(async |writer| writer.check_room(&demand).await);
+            checked.await.map_err(|error| error.to_string())
+        };
+        let show = |event: ImportEvent| report.handle(event.into());
+        check_room(&mut source, &config.map, config.databases, check, show).await?;
+        return follow::run(options, &source, seed, target, console, has_switched).await;
     }
     if let Some(warning) = CutOverRecord::of(&mut target).await?.warning() {
         console.warn(&warning);
     }
-    let default_state = || Journal::default_path(&name, &address.to_string());
+    let default_state = || StateFiles::default_path(&name, &address.to_string());
     let state = options.state.clone().unwrap_or_else(default_state);
-    let mut import = Import::prepare(
-        &options.conflicts,
-        state.clone(),
-        &mut source,
-        target,
-        console,
-    )
-    .await?;
-    if let Source::File(_) = source {
-        terminal::interruptible(STOPPED, import.run(source)).await?;
+    let mut config = options.conflicts.config(address)?;
+    config.name = format!("{name} {address}");
+    let mut runner = Runner::prepare(config, state, source, seed, target, console).await?;
+    terminal::interruptible(STOPPED, runner.run(|_| {})).await?;
+    if is_file {
         return Ok("The import is complete".into());
     }
-    let is_first = import.journal.position.is_none() || import.target.count().await? == 0;
-    let mut copies = CopiedKeys::open(&state, &name, address, is_first)?;
-    copies.add_origin(&source)?;
-    import.copies = Some(copies);
-    terminal::interruptible(STOPPED, import.run(source)).await?;
     Ok(format!(
         "{SCRIPTS_NOT_COPIED}. To copy later writes to the source, run the same command with \
          --replace before clients switch to the cluster"
     ))
-}
-
-impl Import {
-    /// Checks that `source` can be copied to `target`, and reads the state file. Changes nothing.
-    async fn prepare(
-        conflicts: &Conflicts,
-        state: PathBuf,
-        source: &mut Source,
-        mut target: Target,
-        console: &Console,
-    ) -> Result<Self, String> {
-        let print = console.printer();
-        target.notify = print;
-        target.use_relative_ttls();
-        let target_databases = TargetDatabases::of(&mut target, conflicts).await?;
-        let (journal, existing) =
-            plan(conflicts, &state, source, &mut target, &target_databases).await?;
-        // A kept key can be smaller than the source's. A later run must not delay the cut-over.
-        let keeps_none = existing == Existing::Replace || target.count().await? == 0;
-        if keeps_none && journal.position != Some(Position::Done) {
-            room::check(
-                source,
-                &mut target,
-                conflicts,
-                Some(journal.rules.databases),
-            )
-            .await?;
-        }
-        Ok(Self {
-            target,
-            target_databases,
-            databases: journal.rules.databases,
-            journal,
-            existing,
-            replace_functions: conflicts.replace,
-            names: None,
-            copies: None,
-            refused: CopyErrors::default(),
-            print,
-            pass: report::CurrentPass::default(),
-        })
-    }
-
-    /// Copies the keys and the functions, and compares the result with the source.
-    async fn run(mut self, mut source: Source) -> Result<(), String> {
-        if self.databases == Databases::Skip {
-            source.keep_only_db0();
-        }
-        if self.journal.position != Some(Position::Done) {
-            self.check_origin(&source)?;
-        }
-        self.write(async |it| it.sweep().await).await?;
-        let evicted_before = source.evicted_keys();
-        if !matches!(self.journal.position, Some(Position::End | Position::Done)) {
-            self.copy(&mut source).await?;
-            if self.existing == Existing::Replace && self.copies.is_some() {
-                // A server that has restarted since its scan must not cause deletions.
-                source.rewind(self.databases == Databases::Skip).await?;
-            }
-        }
-        // Repeat these steps until the target has kept its primaries throughout.
-        let (libraries, last) = loop {
-            if self.remove_deleted(&source).await? {
-                let libraries = self.copy_functions(&source).await?;
-                if let Some(last) = self.converge(&mut source).await? {
-                    break (libraries, last);
-                }
-            }
-        };
-        if self.journal.position != Some(Position::Done) || self.existing == Existing::Replace {
-            // Any copy passes the comparison with a source that has restarted empty meanwhile.
-            self.check_origin(&source)?;
-        }
-        self.journal.record(Position::Done)?;
-
-        let evicted = source.evicted_keys().saturating_sub(evicted_before);
-        if evicted > 0 {
-            let evicted = plural(evicted, "key", "keys");
-            (self.print)(&format!(
-                "Warning: the source evicted {evicted} during the import"
-            ));
-        }
-        self.refused.extend(libraries);
-        let failures = self.failures(&last);
-        if !failures.is_empty() {
-            return Err(failures.join("\n"));
-        }
-        if let Source::File(_) = source {
-            return Ok(());
-        }
-        let (there, total) = (self.target.count().await?, source.key_count());
-        if last.taken + last.shadowed == 0 && there > total {
-            (self.print)(&format!(
-                "The cluster has {} than the source. They were written directly to the cluster, or \
-                 were deleted from the source after the last run with --replace",
-                plural(there - total, "more key", "more keys")
-            ));
-        }
-        Ok(())
-    }
-}
-
-/// The counters of one copy or comparison pass over the source.
-#[derive(Default)]
-struct PassStats {
-    written: u64,
-    /// Keys not written because they already exist in the target.
-    taken: u64,
-    /// The number of keys that were skipped under `--databases merge`, because a lower-numbered
-    /// source database has a key of the same name.
-    shadowed: u64,
-    /// Whether any keys of the source moved to a different primary during this pass.
-    resharded: bool,
-    /// Whether keys that this pass has found in the target were gone at its end.
-    has_lost_keys: bool,
-    samples: Samples,
-}
-
-struct Import {
-    target: Target,
-    target_databases: TargetDatabases,
-    databases: Databases,
-    journal: Journal,
-    existing: Existing,
-    replace_functions: bool,
-    /// The key names read from the source so far, for detecting name collisions. `None` unless
-    /// `--databases merge` combines several databases.
-    names: Option<MergedNames>,
-    /// The list of all keys that were copied. `None` if the source is a file.
-    copies: Option<CopiedKeys>,
-    refused: CopyErrors,
-    /// Prints a line about the progress.
-    print: fn(&str),
-    pass: report::CurrentPass,
 }

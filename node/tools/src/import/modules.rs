@@ -1,40 +1,10 @@
-//! The values of module types. They are copied as they are, and the target decides whether it can
-//! load them. The extensions of this program are needed only to compare and to check them.
+//! Checks whether the target can load the values of module types.
 
-use shoal_keyspace::{Extension, Extensions, KeyspaceConfig, Store, UnixMillis};
-use shoal_rdb::{ModuleName, ModuleValue, Value, ValueType};
+use shoal_keyspace::{Extension, Extensions};
+use shoal_rdb::{ModuleName, ModuleValue};
 
-use super::entry::{read_payload, write_payload};
-use super::source::VERSION;
 use super::target::Target;
 use crate::extensions::extensions;
-
-/// Returns whether a `DUMP` payload has a module value.
-pub(super) fn is_in(payload: &[u8]) -> bool {
-    payload.first() == Some(&ValueType::Module.id())
-}
-
-/// Returns the name of the type in a `DUMP` payload, if it is a module type.
-pub(super) fn type_in(payload: &[u8]) -> Option<ModuleName> {
-    match is_in(payload).then(|| read_payload(payload))? {
-        Ok(Value::Module(value)) => Some(value.name()),
-        _ => None,
-    }
-}
-
-/// Returns whether an extension loads the same content from two module values. Servers can store
-/// one content differently, for example in another version of the encoding.
-pub(super) fn load_as_equal(one: &Value, other: &Value) -> bool {
-    let config = KeyspaceConfig::standalone(1).with_extensions(extensions().clone());
-    let (mut store, now) = (Store::with_config(config, 0), UnixMillis(0));
-    let mut save_again = |value| {
-        let payload = write_payload(value, VERSION);
-        let restore: [&[u8]; 5] = [b"RESTORE", b"k", b"0", &payload, b"REPLACE"];
-        store.call(now, &restore).ok()?;
-        store.call(now, &["DUMP", "k"]).ok()
-    };
-    save_again(one).is_some_and(|one| Some(one) == save_again(other))
-}
 
 /// The module types of this program that every primary of the target has too.
 pub(super) struct TargetTypes(Vec<ModuleName>);

@@ -3,10 +3,9 @@
 use std::io::{self, Read};
 
 use bytes::Bytes;
+use shoal_archive::import::KeyError;
 use shoal_archive::piece::{FileItem, FileKey, FileReader, PIECE_LEN};
 use shoal_rdb::{Item, ModuleName, RdbErrorKind, Value};
-
-use super::source::KeyError;
 
 /// The maximum number of module types whose auxiliary data is reported.
 pub(super) const AUXILIARY_MAX: usize = 100;

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args, Parser};
 
-use super::journal::Journal;
-use super::plan::Existing;
+use super::runner::Runner;
 use super::snapshot::Snapshot;
 use super::source::Source;
+use super::state_files::StateFiles;
 use super::target::{Target, connect};
-use super::{Conflicts, Import, STOPPED};
+use super::{Conflicts, STOPPED};
 use crate::archive::{self, MetricsOptions, Session, Until, standby};
 use crate::backup::apply::{Changes, Selection};
 use crate::backup::copies::DISPUTED;
@@ -23,9 +23,6 @@ use crate::console::{Console, ConsoleOptions, PlanStep};
 use crate::remote::{Access, Address, Deployment, Endpoint, Login};
 use crate::store::Store;
 use crate::terminal::{interruptible, options, plural};
-
-/// The interval at which the progress is passed to the console.
-const PROGRESS_POLL: Duration = Duration::from_millis(500);
 
 /// Load a backup or an archive into a standalone server or a cluster of any size.
 #[derive(Clone, Debug, Parser)]
@@ -156,9 +153,12 @@ async fn restore(options: &Options, console: &Console) -> Result<String, String>
     }
     let (mut steps, mut warnings, mut copy) = (Vec::new(), Vec::new(), None);
     if !options.skip_data {
-        let (import, source) =
-            prepare(options, store, &manifest, &access, &deployment, console).await?;
+        let (source, state, target) =
+            open(options, store, &manifest, &access, &deployment, console).await?;
         let (keys, created) = (plural(source.key_count(), "key", "keys"), &manifest.created);
+        warnings.extend_from_slice(source.warnings());
+        let config = options.conflicts.config(address)?;
+        let runner = Runner::prepare(config, state, source, None, target, console).await?;
         let target = match deployment {
             Deployment::Cluster(_) => "cluster",
             Deployment::Standalone(..) => "server",
@@ -167,16 +167,15 @@ async fn restore(options: &Options, console: &Console) -> Result<String, String>
         let text =
             format!("Copy {keys} and the functions from the backup of {created} to the {target}");
         steps.push(PlanStep::new("restore", text));
-        warnings.extend_from_slice(source.warnings());
         warnings.extend(manifest.disputed.then(|| DISPUTED.into()));
         let warning = format!("Keys that are in the {target} and in the backup are overwritten");
         warnings.extend(options.conflicts.replace.then_some(warning));
-        if import.existing == Existing::Keep && !options.conflicts.keep {
+        if runner.keeps_existing && !options.conflicts.keep {
             let text = "Existing keys are kept, as in the interrupted run. To overwrite them, add \
                         --replace";
             warnings.push(text.into());
         }
-        copy = Some((import, source));
+        copy = Some(runner);
     }
     let changes = Changes::plan(&options.selection, &settings, &access, &deployment).await?;
     steps.extend(changes.steps());
@@ -189,24 +188,24 @@ async fn restore(options: &Options, console: &Console) -> Result<String, String>
         return Ok(ending);
     }
     // The data comes first, because the backup's users and options may not permit the copy.
-    if let Some((import, source)) = copy {
+    if let Some(runner) = copy {
         console.begin(&steps[0]);
-        interruptible(STOPPED, run(import, source, console)).await?;
+        interruptible(STOPPED, run(runner, console)).await?;
     }
     let applied = interruptible("Stopped", changes.apply(&access, console)).await;
     applied.map_err(|why| format!("{why}\nTo continue, run the command again with --skip-data"))?;
     Ok("The backup is restored".into())
 }
 
-/// Verifies the backup's data, and checks that it can be copied. Changes nothing.
-async fn prepare(
+/// Verifies the backup's data. Returns it with the path of the state file, and the target.
+async fn open(
     options: &Options,
     store: &Store,
     manifest: &Manifest,
     access: &Access,
     deployment: &Deployment,
     console: &Console,
-) -> Result<(Import, Source), String> {
+) -> Result<(Source, PathBuf, Target), String> {
     let address = &options.node.address;
     // The saved progress must apply neither to another backup in the same directory, nor to another
     // cluster at the same address.
@@ -230,21 +229,14 @@ async fn prepare(
     console.progress("Verifying the backup".into());
     let files = manifest.shard_files(store)?;
     let snapshot = tokio::task::spawn_blocking(|| Snapshot::of_shards(files)).await;
-    let mut source = Source::File(Box::new(snapshot.map_err(|error| error.to_string())??));
-    let state = Journal::default_path(&manifest.id(), &id);
-    let import = Import::prepare(&options.conflicts, state, &mut source, target, console).await?;
-    Ok((import, source))
+    let source = Source::of_files(Box::new(snapshot.map_err(|error| error.to_string())??));
+    let state = StateFiles::default_path(&manifest.id(), &id);
+    Ok((source, state, target))
 }
 
-/// Runs `import`, and reports its progress in JSON.
-async fn run(import: Import, source: Source, console: &Console) -> Result<(), String> {
-    let pass = import.pass.clone();
-    let mut copy = std::pin::pin!(import.run(source));
-    loop {
-        let result = tokio::time::timeout(PROGRESS_POLL, &mut copy).await;
-        pass.report(console);
-        if let Ok(result) = result {
-            return result.inspect(|()| console.flush_progress());
-        }
-    }
+/// Runs the import, and reports its progress in JSON.
+async fn run(mut runner: Runner, console: &Console) -> Result<(), String> {
+    runner.run(|report| report.show_json(console)).await?;
+    console.flush_progress();
+    Ok(())
 }

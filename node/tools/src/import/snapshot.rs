@@ -6,14 +6,16 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
+use shoal_archive::import::{
+    Batch, Files, KeyError, PAYLOAD_MAX, Position, TOO_LONG, VERSION, write_payload,
+};
 use shoal_archive::piece::{FileKey, Piece};
-use shoal_archive::writer::Demand;
+use shoal_archive::writer::{Demand, Entry};
 use shoal_rdb::Value;
 use shoal_slots::SlotSet;
 
-use super::entry::{Entry, now_ms, write_payload};
 use super::rdb_items::{AUXILIARY_MAX, Content, Items};
-use super::source::{Batch, KeyError, PAYLOAD_MAX, Position, TOO_LONG, VERSION};
+use super::source::now_ms;
 use crate::backup::checked::CheckedFile;
 
 /// The maximum number of keys in a batch.
@@ -30,12 +32,12 @@ pub(super) struct Snapshot {
     /// The keys of unsupported types that have not been reported yet.
     unsupported: Vec<KeyError>,
     /// Pairs of a database number and its key count.
-    pub(super) databases: Vec<(u32, u64)>,
+    databases: Vec<(u32, u64)>,
     /// The memory of the unexpired keys, by their databases in the files.
-    pub(super) demand: Demand,
-    pub(super) functions: Vec<Bytes>,
+    demand: Demand,
+    functions: Vec<Bytes>,
     /// A message for each module type whose auxiliary data is not copied.
-    pub(super) warnings: Vec<String>,
+    warnings: Vec<String>,
     /// The stamps of the files, which detect a replaced file when an import resumes.
     stamp: String,
     items: Items,
@@ -104,13 +106,6 @@ impl Snapshot {
         snapshot.rewind().map(|()| snapshot)
     }
 
-    pub(super) fn rewind(&mut self) -> Result<(), String> {
-        self.items = self.files[0].0.items()?;
-        (self.current, self.read, self.skip) = (0, 0, 0);
-        self.unsupported.clear();
-        Ok(())
-    }
-
     /// Returns the next key or piece in any of the files.
     fn next_key(&mut self) -> Result<Option<(FileKey, Content)>, String> {
         loop {
@@ -156,12 +151,37 @@ impl Snapshot {
             }
         }
     }
+}
 
-    pub(super) fn keep_only_db0(&mut self) {
+impl Files for Snapshot {
+    fn databases(&self) -> Vec<(u32, u64)> {
+        self.databases.clone()
+    }
+
+    fn demand(&self) -> &Demand {
+        &self.demand
+    }
+
+    fn functions(&self) -> Vec<Bytes> {
+        self.functions.clone()
+    }
+
+    fn warnings(&self) -> &[String] {
+        &self.warnings
+    }
+
+    fn rewind(&mut self) -> Result<(), String> {
+        self.items = self.files[0].0.items()?;
+        (self.current, self.read, self.skip) = (0, 0, 0);
+        self.unsupported.clear();
+        Ok(())
+    }
+
+    fn keep_only_db0(&mut self) {
         self.only_db0 = true;
     }
 
-    pub(super) fn seek(&mut self, position: &Position) -> bool {
+    fn seek(&mut self, position: &Position) -> bool {
         match position {
             Position::File { stamp, keys } if *stamp == self.stamp => {
                 self.skip = *keys;
@@ -171,8 +191,9 @@ impl Snapshot {
         }
     }
 
-    pub(super) fn next(&mut self) -> Result<Option<Batch>, String> {
+    fn next(&mut self) -> Result<Option<Batch>, String> {
         let (mut entries, mut refused, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let now = now_ms();
         let before = self.read.max(self.skip);
         while entries.len() < KEYS && bytes < BYTES {
             let Some((
@@ -191,7 +212,7 @@ impl Snapshot {
             self.read += u64::from(ends_key(&content));
             let payload = match content {
                 _ if is_skipped => continue,
-                Content::Whole(value) => write_payload(&value, VERSION),
+                Content::Whole(value) => write_payload(&value, VERSION, now),
                 Content::Piece(piece) => piece,
             };
             bytes += payload.len();
@@ -212,14 +233,8 @@ impl Snapshot {
             stamp: self.stamp.clone(),
             keys: self.read,
         };
-        Ok(
-            (read > 0 || bytes > 0 || !refused.is_empty()).then_some(Batch {
-                entries,
-                refused,
-                read,
-                position,
-            }),
-        )
+        let is_empty = read == 0 && bytes == 0 && refused.is_empty();
+        Ok((!is_empty).then(|| Batch::new(entries, refused, read, position)))
     }
 }
 

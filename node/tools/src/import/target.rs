@@ -6,16 +6,12 @@ use shoal_observer::Info;
 use shoal_resp::Frame;
 use shoal_slots::{Address as NodeAddress, SLOT_COUNT};
 
-use super::info::free_memory;
-use super::keyspace::{self, Keyspace};
-use super::scan::Budget;
 use crate::archive::Driver;
 use crate::remote::sentinels::{master_names, primary_of};
-use crate::remote::{Access, Address, Client, Failure, bypass_proxy, field, text_of};
+use crate::remote::{Access, Address, Client, bypass_proxy};
 
 pub(super) struct Target {
     access: Access,
-    is_cluster: bool,
     writer: Writer,
     driver: Driver,
     /// Prints the reason for a wait.
@@ -60,7 +56,6 @@ impl Target {
         let mut target = Self {
             driver: Driver::new(task, access.clone()),
             access,
-            is_cluster,
             writer,
             notify: |_| {},
         };
@@ -83,23 +78,12 @@ impl Target {
         &self.writer
     }
 
-    /// Makes the writer preserve the remaining TTLs if the target has another clock.
-    pub(super) const fn use_relative_ttls(&mut self) {
-        self.writer.config_mut().relative_ttls = true;
-    }
-
     /// Runs `call`, which may wait only for the writer.
     pub(super) async fn run<T>(
         &mut self,
         call: impl AsyncFnOnce(&mut Writer) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        let call = async {
-            let result = call(&mut self.writer).await;
-            if let Err(error) = &result {
-                self.writer.give_up(error).await;
-            }
-            result
-        };
+        let call = self.writer.run_or_give_up(call);
         self.driver.complete(call, self.notify).await
     }
 
@@ -129,17 +113,11 @@ impl Target {
 
     /// Returns one section of `INFO` from each primary, ordered by address.
     pub(super) async fn info(&mut self, section: &str) -> Result<Vec<(NodeAddress, Info)>, String> {
-        let texts = self.info_texts(section).await?.into_iter();
-        Ok(texts.map(|(node, text)| (node, Info::new(text))).collect())
-    }
-
-    async fn info_texts(&mut self, section: &str) -> Result<Vec<(NodeAddress, String)>, String> {
-        let replies = self.query_primaries(&[b"INFO", section.as_bytes()]).await?;
-        let infos = replies.into_iter().map(|(address, reply)| {
-            Failure::check(&reply).map_err(|failure| format!("{address}: {failure}"))?;
-            Ok((address, text_of(&reply)))
-        });
-        infos.collect()
+        let infos = self.run(async |writer| writer.infos(section).await).await;
+        let infos = infos.map_err(|error| error.to_string())?.into_iter();
+        Ok(infos
+            .map(|(node, info)| (node, Info::from(&info)))
+            .collect())
     }
 
     pub(super) async fn count(&mut self) -> Result<u64, String> {
@@ -148,41 +126,14 @@ impl Target {
 
     /// Returns a database index and a key count for each database of each primary.
     pub(super) async fn counts(&mut self) -> Result<Vec<(u32, u64)>, String> {
-        let mut counts = Vec::new();
-        for (node, text) in self.info_texts("keyspace").await? {
-            if let Some(reported) = keyspace::reported(&text) {
-                counts.extend(reported);
-                continue;
-            }
-            let with_context = |why: String| format!("Cannot count the keys of {node}: {why}");
-            let found = Keyspace::search(connect(&self.access, &(&node).into()).await?, None).await;
-            let found = found.map_err(|failure| with_context(failure.to_string()))?;
-            found.gap.map_or(Ok(()), |gap| Err(with_context(gap)))?;
-            counts.extend(found.counts);
-        }
-        Ok(counts)
+        let counts = self.run(async |writer| writer.key_counts().await).await;
+        counts.map_err(|error| error.to_string())
     }
 
-    /// Returns a limit on the reply size of a pipeline that is safe for every primary, based on the
-    /// primary with the least free memory.
-    pub(super) async fn budget(&mut self) -> Result<Budget, String> {
-        let infos = self.info("memory").await?;
-        let free = infos.iter().filter_map(|(_, info)| free_memory(info)).min();
-        Ok(Budget { free })
-    }
-
-    /// Returns the lowest `cluster-databases` value among the primaries. A server that lacks this
-    /// option, such as Redis, counts as 1. For a standalone server, returns `databases`.
+    /// Returns the number of databases that every primary has.
     pub(super) async fn databases(&mut self) -> Result<u32, String> {
-        let name = match self.is_cluster {
-            true => "cluster-databases",
-            false => "databases",
-        };
-        let option: [&[u8]; 3] = [b"CONFIG", b"GET", name.as_bytes()];
-        let replies = self.broadcast(&option).await?;
-        let count = |reply| text_of(field(reply, name)?).parse().ok();
-        let counts = replies.iter().map(|reply| count(reply).unwrap_or(1));
-        Ok(counts.min().unwrap_or(1))
+        let count = self.run(async |writer| writer.database_count().await).await;
+        count.map_err(|error| error.to_string())
     }
 }
 
@@ -219,10 +170,7 @@ pub(super) async fn connect(access: &Access, address: &Address) -> Result<Client
 }
 
 /// Connects to the node that the user named. Also returns whether it is in cluster mode.
-pub(super) async fn connect_seed(
-    access: &Access,
-    seed: &Address,
-) -> Result<(Client, bool), String> {
+async fn connect_seed(access: &Access, seed: &Address) -> Result<(Client, bool), String> {
     let mut client = connect(access, seed).await?;
     let info = client.info(&["INFO", "cluster"]).await;
     let info = info.map_err(|failure| format!("{seed}: {failure}"))?;

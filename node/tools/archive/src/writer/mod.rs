@@ -14,6 +14,7 @@
 //! compatible in later releases.
 
 mod command;
+mod contents;
 mod entry;
 mod flushes;
 mod functions;
@@ -206,6 +207,18 @@ impl Writer {
         self.observe().await?;
         self.watch.take_loss()?;
         Ok(Checkpoint::of(self.watch.reports()))
+    }
+
+    /// Runs `call`, and then [`Self::give_up`] if that fails.
+    pub async fn run_or_give_up<T>(
+        &mut self,
+        call: impl AsyncFnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        let result = call(self).await;
+        if let Err(error) = &result {
+            self.give_up(error).await;
+        }
+        result
     }
 
     /// Queries the primaries, and fails if they have evicted keys.

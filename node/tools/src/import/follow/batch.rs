@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 
 use bytes::Bytes;
+use shoal_archive::import::{TTL_SLACK_MS, explain_rejection, is_same};
 use shoal_archive::piece::{PIECE_LEN, Piece};
 use shoal_archive::writer::{Command, Entry, Refusal, is_forbidden};
 use shoal_resp::Frame;
@@ -10,8 +11,8 @@ use shoal_resp::Frame;
 use super::key::Key;
 use super::ranges::Range;
 use super::spooled::Spooled;
-use crate::import::compare::{TTL_SLACK_MS, is_same};
-use crate::import::entry::explain_rejection;
+use crate::extensions::extensions;
+use crate::import::source::now_ms;
 
 /// One command for the target.
 #[derive(Debug)]
@@ -188,7 +189,9 @@ impl Operation {
     /// Returns `false` if the operation is a comparison and `reply` differs from the source.
     fn matches(&self, reply: &Frame) -> bool {
         match (&self.purpose, reply) {
-            (Purpose::CompareValue(payload), Frame::Bulk(found)) => is_same(payload, found),
+            (Purpose::CompareValue(payload), Frame::Bulk(found)) => {
+                is_same(payload, found, now_ms(), extensions())
+            }
             (Purpose::CompareRange(range), found) => range.matches(found),
             (Purpose::CompareLength(len), found) => found.as_integer() == Some(*len),
             (Purpose::CompareExpiry(None), Frame::Integer(found)) => *found == -1,

@@ -3,6 +3,7 @@
 use std::future::ready;
 use std::time::Duration;
 
+use shoal_archive::import::Servers;
 use shoal_archive::{Error, Event, ReadConfig, ReadEvent, Task};
 use shoal_capture::Change;
 use shoal_platform::clock::unix_micros;
@@ -11,7 +12,6 @@ use tokio::sync::{mpsc, watch};
 use super::Stop;
 use crate::archive::Driver;
 use crate::import::check::psync_error;
-use crate::import::servers::Servers;
 use crate::remote::{Access, Address, Client, Failure};
 
 /// The interval between the marks of a primary, which is the usual delay of a deletion.
@@ -33,7 +33,7 @@ impl Feed {
         access: Access,
         source: &Servers,
     ) -> (Self, impl Future<Output = Stop> + use<>) {
-        let node = source.first_node().clone();
+        let node = Address::from(source.first_node());
         let mut config = ReadConfig::new(node.clone().into());
         config.mark_interval = MARK_INTERVAL;
         config.follows_primary = false;

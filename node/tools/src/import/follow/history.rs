@@ -77,13 +77,13 @@ pub(super) struct CopiedShard {
 /// The keys that a primary had before would hide that loss from [`History::check`].
 pub(super) fn check_gone(
     shards: &[CopiedShard],
-    primaries: &[(Address, Info)],
+    primaries: &[(shoal_slots::Address, Info)],
     scope: Scope,
 ) -> Result<(), String> {
     let before = Origin::from_iter(shards.iter().map(|it| it.history.holder(&it.primary)));
     let now = primaries
         .iter()
-        .map(|(node, info)| current_holder(node, info, scope));
+        .map(|(node, info)| current_holder(&node.into(), info, scope));
     match before.is_lost(&now.collect()) {
         true => Err(
             "The source has lost its data: shards are gone, and no others have their keys".into(),
@@ -134,7 +134,7 @@ mod tests {
             let primaries = (1..).zip(primaries).map(|(port, (digit, keys))| {
                 let id = digit.repeat(40);
                 let info = format!("master_replid:{id}\r\ndb0:keys={keys}");
-                (Address::local(port), Info::new(info))
+                (Address::local(port).into(), Info::new(info))
             });
             check_gone(&shards, &Vec::from_iter(primaries), Scope::OnlyDb0).is_ok()
         };

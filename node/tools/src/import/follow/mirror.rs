@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use shoal_archive::DatabaseMap;
+use shoal_archive::import::parse_scan_reply;
 use shoal_archive::piece::STAGING_PREFIX;
 use shoal_archive::writer::{Command, Conflict, Entry, Outcome};
 use shoal_resp::Frame;
@@ -16,7 +17,6 @@ use super::batch::{Batch, Defect, Defects, Operation, Purpose};
 use super::import_mode::{EnabledNodes, ImportMode};
 use super::key::Key;
 use super::slots::Slots;
-use crate::import::scan::parse_scan_reply;
 use crate::import::target::Target;
 use crate::remote::{Address, Failure, text_of};
 

@@ -32,6 +32,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use shoal_archive::import::Servers;
 use shoal_archive::{DatabaseMap, Error};
 use shoal_platform::clock::unix_micros;
 use shoal_slots::NodeId;
@@ -39,11 +40,9 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 
 use super::cut_over_record::CutOverRecord;
-use super::entry::Databases;
-use super::servers::{Servers, members};
-use super::source::{Seed, Source};
+use super::source::{Seed, Source, members, open_primary};
 use super::target::Target;
-use super::{Options, check};
+use super::{Databases, Options, check};
 use crate::console::{Console, PlanStep};
 use crate::remote::sentinels::Sentinels;
 use crate::remote::{Access, Address, may_retry};
@@ -95,13 +94,14 @@ impl From<ReplayError> for Stop {
 pub(super) async fn run(
     options: &Options,
     source: &Source,
+    seed: Option<Seed>,
     mut target: Target,
     console: &Console,
     has_switched: &Cell<bool>,
 ) -> Result<String, String> {
     let request = signal(SignalKind::user_defined1()).map_err(|error| error.to_string())?;
     let obstacles = check::obstacles(options, source, &mut target).await?;
-    let (Source::Servers(servers, access, seed), []) = (source, &obstacles[..]) else {
+    let (Some((servers, access)), Some(seed), []) = (source.servers(), seed, &obstacles[..]) else {
         return Err(obstacles.join("\n"));
     };
     let record = CutOverRecord::of(&mut target).await?;
@@ -113,7 +113,7 @@ pub(super) async fn run(
     let stopped = terminal::stop_signal()?;
     let (seed, sentinels) = match seed {
         Seed::Node(address) => (address, None),
-        Seed::Sentinels(sentinels) => (servers.first_node(), Some(Sentinels::clone(sentinels))),
+        Seed::Sentinels(sentinels) => (servers.first_node().into(), Some(*sentinels)),
     };
     let mut follower = Follower {
         options,
@@ -128,7 +128,7 @@ pub(super) async fn run(
         },
         databases: options.conflicts.database_map()?,
         source: access.clone(),
-        source_nodes: [vec![seed.clone()], members(servers.slots())].concat(),
+        source_nodes: [vec![seed], members(servers.slots())].concat(),
         sentinels,
         target: target.access().clone(),
         target_nodes: vec![options.target.address.clone()],
@@ -283,17 +283,16 @@ impl Follower<'_> {
     /// Fails if `source` has lost the data that the previous session has copied.
     fn check_histories(&self, source: &Servers) -> Result<(), String> {
         for &CopiedShard { slot, history, .. } in &self.histories {
-            let primary = source.slots().primary(slot).map(Address::from);
+            let primary = source.slots().primary(slot);
             let mut nodes = source.nodes().iter();
-            if let Some((node, info)) = nodes.find(|it| primary.as_ref().is_none_or(|p| *p == it.0))
-            {
+            if let Some((node, info)) = nodes.find(|it| primary.is_none_or(|p| *p == it.0)) {
                 // The slot may have moved to a shard with an earlier empty start of its own, which
                 // only the comparison of all shards can tell from a new one.
                 let history = History {
                     empty_start: None,
                     ..history
                 };
-                history.check(node, info, self.scope)?;
+                history.check(&node.into(), info, self.scope)?;
             }
         }
         history::check_gone(&self.histories, source.nodes(), self.scope)
@@ -317,9 +316,9 @@ impl Follower<'_> {
     /// Queries all primaries of the source.
     async fn survey(&mut self) -> Result<Servers, String> {
         if let Some(sentinels) = &mut self.sentinels {
-            return Servers::open_primary(sentinels, &self.source).await;
+            return open_primary(sentinels, &self.source).await;
         }
-        let servers = Servers::open(self.source.clone(), &self.source_nodes[0]).await;
+        let servers = Servers::open(&self.source, &self.source_nodes[0].clone().into()).await;
         servers.inspect_err(|_| self.source_nodes.rotate_left(1))
     }
 }

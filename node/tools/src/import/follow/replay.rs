@@ -17,6 +17,7 @@ use shoal_archive::command::{
     Class, Dialect, Effect, KeyAccess, accesses, is_client_write, is_deletion, removed_slots,
     rewrite_idempotent_add,
 };
+use shoal_archive::import::KeyError;
 use shoal_archive::piece::Piece;
 use shoal_capture::{MigrationEvent, Position, ReplId};
 use shoal_commands::{Args, Command};
@@ -29,7 +30,6 @@ use super::ranges::Range;
 use super::slots::Slots;
 use super::spooled::Spooled;
 use crate::extensions::extensions;
-use crate::import::source::KeyError;
 
 /// The databases that are copied.
 #[derive(Clone, Copy, Debug)]

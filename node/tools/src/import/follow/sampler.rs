@@ -4,6 +4,10 @@ use std::collections::VecDeque;
 use std::io::Write;
 
 use bytes::Bytes;
+use shoal_archive::import::{
+    Budget, Keyspace, PAYLOAD_MAX, Scan, TOO_LONG, convert_payload, expires_in, free_memory,
+    predates_functions, reported_databases, write_payload,
+};
 use shoal_archive::slot_map;
 use shoal_archive::writer::{Refusal, is_forbidden};
 use shoal_observer::Info;
@@ -16,12 +20,7 @@ use super::key::Key;
 use super::ranges::Ranges;
 use super::replay::{Content, Replay, Sample, Scope};
 use super::spooled::Spooled;
-use crate::import::entry::{expires_in, write_payload};
-use crate::import::info::{free_memory, predates_functions};
-use crate::import::keyspace::{self, Keyspace};
-use crate::import::scan::{Budget, Scan};
-use crate::import::servers::slots_of;
-use crate::import::source::{PAYLOAD_MAX, TOO_LONG, convert_payload};
+use crate::import::source::{now_ms, slots_of};
 use crate::remote::{Access, Address, Client, Failure, encode};
 
 /// The number of replies to the transaction that reads one sample.
@@ -258,7 +257,7 @@ impl Sampler {
     ) -> Result<Option<(u32, Vec<Bytes>)>, Failure> {
         if scan.databases.is_none() {
             let mut client = Client::connect(&self.access, &self.address).await?;
-            let reported = keyspace::reported(&client.query(&["INFO", "keyspace"]).await?);
+            let reported = reported_databases(&client.query(&["INFO", "keyspace"]).await?);
             let found = Keyspace::search(client, reported.as_deref()).await?;
             let databases = found.counts.into_keys();
             scan.databases = Some(databases.filter(|db| scope.includes(*db)).collect());
@@ -475,7 +474,7 @@ impl Sampler {
         let offset = role.as_items()?.get(1)?.as_integer()?.try_into().ok()?;
         let expires = match self.has_expire_time == Some(true) {
             true => Some(*expiry).filter(|at| *at >= 0),
-            false => expires_in(*expiry),
+            false => expires_in(*expiry, now_ms()),
         };
         Some((offset, expires))
     }
@@ -486,10 +485,12 @@ impl Sampler {
         };
         let (offset, expires) = self.moment(results)?;
         let content = match value {
-            Frame::Bulk(payload) => match convert_payload(payload, [VERSION_MAX, TIMED_HASH]) {
-                Ok(payload) => Content::Value(payload, expires),
-                Err(why) => Content::Unsupported(why),
-            },
+            Frame::Bulk(payload) => {
+                match convert_payload(payload, [VERSION_MAX, TIMED_HASH], now_ms()) {
+                    Ok(payload) => Content::Value(payload, expires),
+                    Err(why) => Content::Unsupported(why),
+                }
+            }
             Frame::Integer(len) if *expiry != -2 => Content::Length(command, *len, expires),
             Frame::Null | Frame::Integer(_) => Content::Missing,
             _ => return None,
@@ -527,7 +528,7 @@ pub(super) fn payload_of(value: &Value) -> Result<Bytes, String> {
         Value::TimedHash(_) => TIMED_HASH,
         _ => VERSION_MAX,
     };
-    match write_payload(value, version) {
+    match write_payload(value, version, now_ms()) {
         payload if payload.len() > PAYLOAD_MAX => Err(TOO_LONG.into()),
         payload => Ok(payload.into()),
     }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use shoal_archive::command::is_client_write;
+use shoal_archive::import::{CopyErrors, Servers};
 use shoal_capture::{Change, Command};
 use shoal_platform::clock::Clock;
 use tokio::time::Instant;
@@ -20,8 +21,6 @@ use super::shard::Shard;
 use super::shards::Shards;
 use super::status::Status;
 use super::{Follower, Stop};
-use crate::import::report::CopyErrors;
-use crate::import::servers::Servers;
 use crate::remote::sentinels::Sentinels;
 use crate::terminal::plural;
 
@@ -366,7 +365,7 @@ impl<'a, 'b> Session<'a, 'b> {
             }
         };
         if self.follower.sentinels.is_some() {
-            self.shards.set_server(servers.first_node());
+            self.shards.set_server(&servers.first_node().into());
         }
         Ok(Some(servers))
     }
@@ -387,7 +386,7 @@ impl<'a, 'b> Session<'a, 'b> {
         let Some(servers) = self.survey().await? else {
             return Ok(());
         };
-        self.function_errors = match servers.functions().await {
+        self.function_errors = match servers.functions(&self.follower.source).await {
             Ok(libraries) => self.mirror.replace_functions(libraries).await?,
             Err(error) => vec![format!("all function libraries: {error}")],
         };

@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use shoal_archive::Lineage;
 use shoal_archive::command::Dialect;
+use shoal_archive::import::KeyError;
 use shoal_archive::writer::Refusal;
 use shoal_archive::{Mark, TrackId};
 use shoal_capture::Position;
@@ -27,7 +28,6 @@ use super::slots::Slots;
 use super::{Follower, RETRY_DELAY, RETRY_TIMEOUT, Stop};
 use crate::extensions::extensions;
 use crate::import::check::replica_error;
-use crate::import::source::KeyError;
 use crate::remote::{Access, Address, Failure, may_retry};
 
 /// The maximum number of stale keys to measure in one pipeline.

@@ -4,6 +4,7 @@
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
+use shoal_archive::import::Servers;
 use shoal_archive::{DatabaseMap, Mark, ReadEvent, TrackId};
 use shoal_slots::{DatabaseSet, SlotSet};
 use tokio::time::{Instant, timeout};
@@ -16,7 +17,7 @@ use super::replay::{Replay, Scope};
 use super::shard::Shard;
 use super::slots::Slots;
 use super::{Follower, RETRY_TIMEOUT, Stop};
-use crate::import::servers::{Servers, slots_of};
+use crate::import::source::slots_of;
 use crate::remote::{Access, Address};
 
 /// The time without moving slots after which a rebalance is taken to have ended.
@@ -61,6 +62,7 @@ impl Shards {
             interruptions: Vec::new(),
         };
         for (index, (node, info)) in source.nodes().iter().enumerate() {
+            let node = &Address::from(node);
             let slots = shards.served_by(source, node);
             shards.slot_count += slots.len();
             shards.add(None, node.clone(), slots);
@@ -194,7 +196,7 @@ impl Shards {
     /// `None` unless each slot follows its owner there.
     pub(super) fn checkpoints(&self, source: &Servers) -> Option<Vec<(usize, Checkpoint)>> {
         let checkpoints = source.nodes().iter().map(|(node, info)| {
-            let (checkpoint, slots) = (Checkpoint::of(info)?, self.served_by(source, node));
+            let (checkpoint, slots) = (Checkpoint::of(info)?, self.served_by(source, &node.into()));
             let index = self
                 .iter()
                 .position(|it| *it.replay.slots().followed() == slots)?;

@@ -62,13 +62,13 @@ mod tests {
     use shoal_rdb::Value;
 
     use super::*;
-    use crate::import::entry::write_payload;
+    use shoal_archive::import::write_payload;
 
     #[test]
     fn stored_payload_has_the_same_pieces_as_one_in_memory() {
         let set = Value::Set((0..25).map(|it| vec![it; 100_000].into()).collect());
         for version in [10, 12, 80] {
-            let mut payload = write_payload(&set, version);
+            let mut payload = write_payload(&set, version, 0);
             let expected = pieces_of(&payload, PIECE_LEN).unwrap().map(Result::unwrap);
             let found = pieces(Cursor::new(payload.clone())).unwrap();
             assert!(found.map(Result::unwrap).eq(expected));

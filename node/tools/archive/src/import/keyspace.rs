@@ -11,7 +11,7 @@ use shoal_observer::Info;
 use shoal_resp::Frame;
 
 use super::scan::parse_scan_reply;
-use crate::remote::{Client, Failure, encode};
+use crate::link::{Link, LinkError, encode};
 
 /// The maximum number of databases that are searched. `INFO` can name higher ones.
 const DATABASES_MAX: u32 = 1 << 16;
@@ -22,28 +22,29 @@ const NO_DATABASE: &str = "2147483647";
 
 /// The databases of one server that have keys.
 #[derive(Debug)]
-pub(super) struct Keyspace {
+pub struct Keyspace {
     /// The number of keys by database index.
-    pub(super) counts: BTreeMap<u32, u64>,
+    pub counts: BTreeMap<u32, u64>,
     /// The reason why databases other than 0 may be missing from `counts`.
-    pub(super) gap: Option<String>,
+    pub(crate) gap: Option<String>,
 }
 
 impl Keyspace {
-    /// Searches every database that `client` can select. `reported` is the result of [`reported`].
-    pub(super) async fn search(
-        mut client: Client,
+    /// Searches every database that `link` can select. `reported` is the result of
+    /// [`reported_databases`].
+    pub async fn search(
+        mut link: impl Link,
         reported: Option<&[(u32, u64)]>,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, LinkError> {
         let mut counts = BTreeMap::from_iter(reported.unwrap_or_default().iter().copied());
         if let Vacant(count) = counts.entry(0) {
-            count.insert(count_keys(&mut client).await?);
+            count.insert(count_keys(&mut link).await?);
         }
-        let (candidates, denial) = other_databases(&mut client).await?;
+        let (candidates, denial) = other_databases(&mut link).await?;
         for database in candidates {
             if let Vacant(count) = counts.entry(database) {
-                client.query(&["SELECT", &database.to_string()]).await?;
-                count.insert(count_keys(&mut client).await?);
+                link.request(&["SELECT", &database.to_string()]).await?;
+                count.insert(count_keys(&mut link).await?);
             }
         }
         counts.retain(|_, keys| *keys > 0);
@@ -55,7 +56,7 @@ impl Keyspace {
 
 /// Returns the index and key count of each database with keys in a reply to `INFO`. Returns `None`
 /// if the Keyspace section is missing or unreadable. An empty server still sends its heading.
-pub(super) fn reported(text: &str) -> Option<Vec<(u32, u64)>> {
+pub fn reported_databases(text: &str) -> Option<Vec<(u32, u64)>> {
     (text.lines()).find(|line| line.trim_end().eq_ignore_ascii_case("# Keyspace"))?;
     let info = Info::new(text);
     let is_database = |name: &str| {
@@ -71,12 +72,12 @@ pub(super) fn reported(text: &str) -> Option<Vec<(u32, u64)>> {
 
 /// Returns the databases other than 0 that `SCAN` does not show to be empty. Also returns the error
 /// reply that ended the search before the server's last database, if there was one.
-async fn other_databases(client: &mut Client) -> Result<(Vec<u32>, Option<String>), Failure> {
+async fn other_databases(link: &mut impl Link) -> Result<(Vec<u32>, Option<String>), LinkError> {
     let mut found = Vec::new();
     // A server with a single keyspace may accept and ignore every `SELECT`.
-    match client.query(&["SELECT", NO_DATABASE]).await {
+    match link.request(&["SELECT", NO_DATABASE]).await {
         Ok(_) => return Ok((found, None)),
-        Err(Failure::Refused(_)) => {}
+        Err(LinkError::Refused(_)) => {}
         Err(failure) => return Err(failure),
     }
     let mut next = 1;
@@ -94,11 +95,11 @@ async fn other_databases(client: &mut Client) -> Result<(Vec<u32>, Option<String
             request.extend(encode(&["SELECT", &database.to_string()]));
             request.extend(encode(&["SCAN", "0", "COUNT", "1"]));
         }
-        let replies = client
+        let replies = link
             .exchange(&request, 2 * databases.clone().count())
             .await?;
         for (database, replies) in databases.zip(replies.chunks(2)) {
-            match Failure::check(&replies[0]).map_err(|failure| failure.to_string()) {
+            match LinkError::check(&replies[0]).map_err(|failure| failure.to_string()) {
                 Ok(()) if is_empty_scan(&replies[1]) => {}
                 Ok(()) => found.push(database),
                 Err(why) => {
@@ -119,20 +120,20 @@ fn is_empty_scan(reply: &Frame) -> bool {
 }
 
 /// Counts the keys of the selected database. Only `SCAN` can establish a count of 0.
-async fn count_keys(client: &mut Client) -> Result<u64, Failure> {
-    match client.query_frame(&["DBSIZE"]).await {
+async fn count_keys(link: &mut impl Link) -> Result<u64, LinkError> {
+    match link.request(&["DBSIZE"]).await {
         Ok(Frame::Integer(keys @ 1..)) => return Ok(keys.unsigned_abs()),
-        Ok(_) | Err(Failure::Refused(_)) => {}
+        Ok(_) | Err(LinkError::Refused(_)) => {}
         Err(failure) => return Err(failure),
     }
     let (mut cursor, mut count) = (Bytes::from("0"), 0);
     loop {
         let request = encode(&[&b"SCAN"[..], &cursor, b"COUNT", b"100"]);
-        let mut replies = client.exchange(&request, 1).await?;
-        replies.iter().try_for_each(Failure::check)?;
+        let mut replies = link.exchange(&request, 1).await?;
+        replies.iter().try_for_each(LinkError::check)?;
         let reply = replies.pop().and_then(parse_scan_reply);
         let (next, keys) =
-            reply.ok_or_else(|| Failure::Refused("unexpected reply to SCAN".into()))?;
+            reply.ok_or_else(|| LinkError::Refused("unexpected reply to SCAN".into()))?;
         (cursor, count) = (next, count + keys.len() as u64);
         if cursor == "0" {
             return Ok(count);
@@ -146,10 +147,10 @@ mod tests {
 
     #[test]
     fn missing_or_unreadable_keyspace_section_differs_from_an_empty_one() {
-        assert_eq!(reported("# Keyspace\r\n"), Some(Vec::new()));
+        assert_eq!(reported_databases("# Keyspace\r\n"), Some(Vec::new()));
         let text = "# Keyspace\r\ndb0:keys=0\r\ndb3:keys=2,expires=0\r\n";
-        assert_eq!(reported(text), Some(vec![(3, 2)]));
-        assert_eq!(reported("# Server\r\nrole:master\r\n"), None);
-        assert_eq!(reported("# Keyspace\r\ndb0:unknown\r\n"), None);
+        assert_eq!(reported_databases(text), Some(vec![(3, 2)]));
+        assert_eq!(reported_databases("# Server\r\nrole:master\r\n"), None);
+        assert_eq!(reported_databases("# Keyspace\r\ndb0:unknown\r\n"), None);
     }
 }

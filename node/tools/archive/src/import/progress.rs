@@ -1,13 +1,14 @@
 //! Keeps the state file from claiming more than the target safely has.
 
-use std::time::{Duration, Instant};
+use core::time::Duration;
 
-use shoal_archive::Error;
-use shoal_archive::writer::{Checkpoint, Writer};
+use shoal_slots::Instant;
 
 use super::Import;
+use super::report::plural;
 use super::source::Position;
-use crate::terminal::plural;
+use crate::error::Error;
+use crate::writer::{Checkpoint, Writer};
 
 /// The minimum interval between saves while keys are being copied.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
@@ -22,9 +23,9 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    pub(super) fn new() -> Self {
+    pub(super) const fn new(now: Instant) -> Self {
         Self {
-            checked: Instant::now(),
+            checked: now,
             pending: None,
             has_gaps: false,
         }
@@ -40,18 +41,18 @@ impl Import {
         position: Position,
         copied: u64,
     ) -> Result<(), String> {
-        if position != Position::End && progress.checked.elapsed() < SAVE_INTERVAL {
+        if position != Position::End && self.io.now() - progress.checked < SAVE_INTERVAL {
             return Ok(());
         }
         let checkpoint = self.unless_lost(async |it| it.check().await).await?;
-        progress.checked = Instant::now();
+        progress.checked = self.io.now();
         progress.has_gaps |= checkpoint.is_none();
         let Some(checkpoint) = checkpoint.filter(|_| !progress.has_gaps) else {
             return Ok(());
         };
         let mut safe = None;
         for step in (progress.pending.take().into_iter()).chain([(checkpoint, position, copied)]) {
-            if !self.target.writer().is_replicated(&step.0) {
+            if !self.writer.is_replicated(&step.0) {
                 progress.pending = Some(step);
                 break;
             }
@@ -74,7 +75,7 @@ impl Import {
         &mut self,
         call: impl AsyncFnOnce(&mut Writer) -> Result<T, Error>,
     ) -> Result<T, String> {
-        match self.target.run(call).await {
+        match self.writer.run_or_give_up(call).await {
             Ok(output) => Ok(output),
             Err(error) => Err(self.handle_error(&error)?),
         }
@@ -85,11 +86,12 @@ impl Import {
         &mut self,
         call: impl AsyncFnOnce(&mut Writer) -> Result<T, Error>,
     ) -> Result<Option<T>, String> {
-        match self.target.run(call).await {
+        match self.writer.run_or_give_up(call).await {
             Ok(output) => Ok(Some(output)),
             Err(error @ Error::Lost(_)) => {
                 let text = self.handle_error(&error)?;
-                (self.print)(&format!("{text}. The next comparison repeats them"));
+                self.io
+                    .notice(format!("{text}. The next comparison repeats them"));
                 Ok(None)
             }
             Err(error) => Err(self.handle_error(&error)?),

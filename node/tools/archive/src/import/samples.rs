@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use shoal_archive::writer::Command;
 use shoal_rdb::{Limits, Value, dump};
 use shoal_slots::Slot;
 
 use super::entry::Entry;
+use crate::writer::Command;
 
 /// One key of each slot and database that a comparison has found in the target.
 ///

@@ -3,16 +3,19 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use shoal_archive::piece::{Digest, PIECE_LEN, Piece, RangeError, RangeReader, pieces_of};
-use shoal_archive::writer::{Command, is_forbidden};
 use shoal_resp::Frame;
 
 use super::compare::{TTL_SLACK_MS, is_same_ttl};
-use super::entry::{Databases, Entry, now_ms, time_to_live};
+use super::copy;
+use super::entry::{Entry, time_to_live};
+use super::network::Network;
 use super::plan::Existing;
 use super::scan::Budget;
 use super::source::Source;
 use super::{Import, PassStats};
+use crate::io::Io;
+use crate::piece::{Digest, PIECE_LEN, Piece, RangeError, RangeReader, pieces_of};
+use crate::writer::{Command, is_forbidden};
 
 /// The state of one pass.
 #[derive(Default)]
@@ -41,7 +44,7 @@ impl LargeComparison {
             return import.store(vec![entry], stats).await;
         };
         if piece.number == 0 {
-            let empty = Digest::new(now_ms());
+            let empty = Digest::new(import.io.now_ms());
             self.digests = Some([empty.clone(), empty]);
         }
         if let Some([source, _]) = &mut self.digests {
@@ -53,8 +56,8 @@ impl LargeComparison {
         let placed = import.placed(&entry)?;
         let is_read = read(import, &placed, budget, &mut target).await?;
         let there = call(import, &placed, &["PTTL".into(), placed.key.clone()]).await?;
-        let (there, left) = (there.as_integer(), time_to_live(&entry));
-        let is_same = is_read && source.matches(&target, now_ms() + TTL_SLACK_MS);
+        let (there, left) = (there.as_integer(), time_to_live(&entry, import.io.now_ms()));
+        let is_same = is_read && source.matches(&target, import.io.now_ms() + TTL_SLACK_MS);
         match (there, left) {
             (_, None) | (Some(-2), Some(1..TTL_SLACK_MS)) => self.equal += 1,
             (Some(-2), _) if is_same => self.equal += 1,
@@ -64,7 +67,7 @@ impl LargeComparison {
             }
             (Some(-1..), _) if import.existing != Existing::Replace => {
                 stats.taken += 1;
-                import.pass.add_kept(placed.database, &placed.key);
+                import.report_kept(&placed);
             }
             _ => _ = self.stale.insert((entry.database, entry.key.to_vec())),
         }
@@ -72,17 +75,19 @@ impl LargeComparison {
     }
 
     /// Copies the keys that differed. That takes another pass, because their pieces are gone.
+    /// The progress stays at `done` keys.
     pub(super) async fn finish(
         self,
         import: &mut Import,
-        source: &mut Source,
+        source: &mut Source<Io>,
+        done: u64,
         stats: &mut PassStats,
     ) -> Result<(), String> {
         if self.stale.is_empty() {
             return Ok(());
         }
-        stats.resharded |= !source.rewind(import.databases == Databases::Skip).await?;
-        while let Some(mut batch) = source.next().await? {
+        stats.resharded |= !import.rewind(source).await?;
+        while let Some(mut batch) = copy::read(&import.io, source, done).await? {
             batch
                 .entries
                 .retain(|it| self.stale.contains(&(it.database, it.key.to_vec())));
@@ -102,7 +107,8 @@ async fn read(
     let mut reader = RangeReader::new(entry.key.clone(), budget.range_len(), PIECE_LEN);
     let empty = digest.clone();
     while let Some(request) = reader.request() {
-        match reader.handle(&call(import, entry, &request).await?, now_ms()) {
+        let reply = call(import, entry, &request).await?;
+        match reader.handle(&reply, import.io.now_ms()) {
             Ok(()) => {}
             Err(RangeError::Reply(error)) if is_forbidden(&error) => {
                 *digest = empty;

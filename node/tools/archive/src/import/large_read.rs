@@ -1,12 +1,13 @@
 //! Reads a key of a live source without `DUMP`.
 
 use bytes::Bytes;
-use shoal_archive::piece::{PIECE_LEN, Piece, RangeReader};
 use shoal_resp::{Args, Frame, write_args};
 
-use super::entry::{Entry, expires_in, now_ms};
+use super::entry::{Entry, expires_in};
+use super::network::Network;
 use super::scan::Budget;
-use crate::remote::{Client, Failure};
+use crate::link::{Link, LinkError};
+use crate::piece::{PIECE_LEN, Piece, RangeReader};
 
 pub(super) struct LargeRead {
     /// The key, with the last piece as its payload.
@@ -35,7 +36,11 @@ impl LargeRead {
         }
     }
 
-    pub(super) async fn next(&mut self, client: &mut Client) -> Result<Next, Failure> {
+    pub(super) async fn next(
+        &mut self,
+        link: &mut impl Link,
+        network: &impl Network,
+    ) -> Result<Next, LinkError> {
         let is_first = self.entry.payload.is_empty();
         self.entry.payload = loop {
             if let Some(piece) = self.reader.pop() {
@@ -44,28 +49,31 @@ impl LargeRead {
             let Some(request) = self.reader.request() else {
                 return Ok(Next::Gone);
             };
-            let result = self.reader.handle(&call(client, &request).await?, now_ms());
+            let reply = call(link, &request).await?;
+            let result = self.reader.handle(&reply, network.now_ms());
             if is_first && (result.is_err() || self.reader.is_lossy()) {
                 return Ok(Next::NeedsDump(self.entry.key.clone()));
             }
-            result.map_err(|error| Failure::Refused(error.to_string()))?;
+            result.map_err(|error| LinkError::Refused(error.to_string()))?;
         };
         if is_first || Piece::ends_key(&self.entry.payload) {
-            let reply = call(client, &["PTTL".into(), self.entry.key.clone()]).await?;
-            Failure::check(&reply)?;
+            let reply = call(link, &["PTTL".into(), self.entry.key.clone()]).await?;
+            LinkError::check(&reply)?;
             match reply.as_integer() {
                 Some(-2) => return Ok(Next::Gone),
-                millis => self.entry.expires = millis.and_then(expires_in),
+                millis => {
+                    self.entry.expires = millis.and_then(|ttl| expires_in(ttl, network.now_ms()))
+                }
             }
         }
         Ok(Next::Piece(self.entry.clone()))
     }
 }
 
-async fn call(client: &mut Client, args: &[Bytes]) -> Result<Frame, Failure> {
+async fn call(link: &mut impl Link, args: &[Bytes]) -> Result<Frame, LinkError> {
     let mut request = Vec::new();
     write_args(&mut request, Args::from_bytes(args));
-    Ok(client
+    Ok(link
         .exchange(&request, 1)
         .await?
         .pop()

@@ -1,44 +1,37 @@
-//! A key being imported, its `DUMP` payload, and the mapping of source databases to the target.
+//! A key being imported, and its `DUMP` payload. Each `now` is a Unix time in milliseconds.
 
-use bytes::Bytes;
-use clap::ValueEnum;
-pub(super) use shoal_archive::writer::Entry;
-use shoal_platform::clock::unix_micros;
 use shoal_rdb::dump::{self, DumpError, Parts};
 use shoal_rdb::{ExtendedStream, Limits, StreamId, StreamIdempotency, Value, ValueType};
 
 use super::modules;
+pub(super) use crate::writer::Entry;
 
 /// The reason why a server other than Shoal or Redis 8.8 rejects an [`ExtendedStream`].
-pub(super) const EXTENDED_STREAM_UNSUPPORTED: &str =
+pub const EXTENDED_STREAM_UNSUPPORTED: &str =
     "a stream with IDMP, XCFGSET or XNACK state needs Redis 8.8 or Shoal";
 
 /// Converts a `PTTL` reply to a Unix time in milliseconds, or `None` if there is no TTL.
-pub(super) fn expires_in(millis: i64) -> Option<i64> {
-    (millis >= 0).then(|| now_ms().saturating_add(millis))
+pub fn expires_in(millis: i64, now: i64) -> Option<i64> {
+    (millis >= 0).then(|| now.saturating_add(millis))
 }
 
 /// Returns the TTL in milliseconds: 0 if the key is persistent, `None` if it has expired.
-pub(super) fn time_to_live(entry: &Entry) -> Option<i64> {
+pub(super) fn time_to_live(entry: &Entry, now: i64) -> Option<i64> {
     match entry.expires {
         None => Some(0),
-        Some(at) => Some(at - now_ms()).filter(|left| *left > 0),
+        Some(at) => Some(at.saturating_sub(now)).filter(|left| *left > 0),
     }
-}
-
-pub(super) fn now_ms() -> i64 {
-    i64::try_from(unix_micros() / 1000).unwrap_or(i64::MAX)
 }
 
 /// Returns whether `payload` has an encoding that can hold an [`ExtendedStream`]. After
 /// [`write_payload`], only a stream that needs such an encoding has one.
-pub(super) fn is_extended_stream(payload: &[u8]) -> bool {
+pub fn is_extended_stream(payload: &[u8]) -> bool {
     let value_type = payload.first().and_then(|id| ValueType::from_id(*id));
     matches!(value_type, Some(ValueType::Stream4 | ValueType::Stream5))
 }
 
 /// Returns the target's `error` for a `RESTORE` of `payload`, with the likely cause if it has one.
-pub(super) fn explain_rejection(payload: &[u8], error: &str) -> String {
+pub fn explain_rejection(payload: &[u8], error: &str) -> String {
     match modules::type_in(payload) {
         Some(name) if !error.contains(name.as_str()) => {
             format!("{error} (the value has the module type {name})")
@@ -53,7 +46,7 @@ pub(super) fn explain_rejection(payload: &[u8], error: &str) -> String {
 
 /// Decodes a payload. Unlike [`dump::read`], accepts a module value, and keeps the state of an
 /// [`ExtendedStream`].
-pub(super) fn read_payload(payload: &[u8]) -> Result<Value, DumpError> {
+pub fn read_payload(payload: &[u8]) -> Result<Value, DumpError> {
     if !is_extended_stream(payload) && !modules::is_in(payload) {
         return dump::read(payload, &Limits::default());
     }
@@ -71,18 +64,19 @@ pub(super) fn read_payload(payload: &[u8]) -> Result<Value, DumpError> {
 ///
 /// A stream whose only extended state is counters and expired idempotent IDs is written as a plain
 /// stream, which every server accepts.
-pub(super) fn write_payload(value: &Value, version: u16) -> Vec<u8> {
+pub fn write_payload(value: &Value, version: u16, now: i64) -> Vec<u8> {
     let write = |value: &Value| dump::write(version, false, |writer| writer.value(value));
     match value {
-        Value::ExtendedStream(whole) if !has_live_extensions(whole) => {
+        Value::ExtendedStream(whole) if !has_live_extensions(whole, now) => {
             write(&Value::Stream(Box::new(whole.stream.clone())))
         }
         _ => write(value),
     }
 }
 
-fn has_live_extensions(whole: &ExtendedStream) -> bool {
-    let (state, default, now) = (&whole.idempotency, StreamIdempotency::default(), now_ms());
+fn has_live_extensions(whole: &ExtendedStream, now: i64) -> bool {
+    let state = &whole.idempotency;
+    let default = StreamIdempotency::default();
     let mut records = state.producers.iter().flat_map(|(_, records)| records);
     (state.duration_secs, state.max_size) != (default.duration_secs, default.max_size)
         || whole.unowned.iter().any(|entries| !entries.is_empty())
@@ -95,52 +89,11 @@ pub(super) fn idempotent_id_expiry(id: StreamId, duration_secs: u64) -> i64 {
     i64::try_from(at).unwrap_or(i64::MAX)
 }
 
-/// The handling of source databases other than 0.
-#[derive(Clone, Copy, Debug, Eq, PartialEq, ValueEnum)]
-pub(super) enum Databases {
-    /// Keep the database numbers. The cluster must have enough databases.
-    Same,
-    /// Copy all keys into database 0. If names collide, the lowest database wins and the other keys
-    /// are counted in the summary.
-    Merge,
-    /// Copy all keys into database 0, renaming key `a` of database 3 to `db3:a`.
-    Prefix,
-    /// Copy only database 0.
-    Skip,
-}
-
-impl Databases {
-    pub(super) fn name(self, entry: &Entry) -> Bytes {
-        match (self, entry.database) {
-            (Self::Prefix, database @ 1..) => {
-                Bytes::from([format!("db{database}:").as_bytes(), &entry.key].concat())
-            }
-            _ => entry.key.clone(),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use bytes::Bytes;
 
-    #[test]
-    fn imported_key_is_prefixed_with_its_database_number_only_if_that_was_requested() {
-        let entry = |database| Entry {
-            database,
-            key: "a".into(),
-            payload: Bytes::new(),
-            expires: None,
-        };
-        for (databases, database, name) in [
-            (Databases::Prefix, 0, "a"),
-            (Databases::Prefix, 3, "db3:a"),
-            (Databases::Merge, 3, "a"),
-            (Databases::Same, 3, "a"),
-        ] {
-            assert_eq!(*databases.name(&entry(database)), *name.as_bytes());
-        }
-    }
+    use super::*;
 
     /// The TTL is zero for a persistent key and `None` for an expired key.
     #[test]
@@ -151,9 +104,8 @@ mod tests {
             payload: Bytes::new(),
             expires,
         };
-        assert_eq!(time_to_live(&entry(None)), Some(0));
-        assert_eq!(time_to_live(&entry(Some(1))), None);
-        let left = time_to_live(&entry(Some(now_ms() + 60_000))).unwrap();
-        assert!((1..=60_000).contains(&left));
+        assert_eq!(time_to_live(&entry(None), 5), Some(0));
+        assert_eq!(time_to_live(&entry(Some(1)), 5), None);
+        assert_eq!(time_to_live(&entry(Some(60_005)), 5), Some(60_000));
     }
 }

@@ -1,18 +1,16 @@
 //! Decides how an import treats existing keys and additional databases, and whether it resumes.
 
-use std::io::{BufRead, IsTerminal, stdin};
-use std::path::Path;
+use std::rc::Rc;
 
-use clap::ValueEnum;
-use indicatif::HumanCount;
-use shoal_archive::DatabaseMap;
-
-use super::Conflicts;
-use super::entry::Databases;
+use super::config::ImportConfig;
+use super::database_mode::DatabaseMode;
+use super::event::ImportEvent;
 use super::journal::{Journal, SavedOptions};
+use super::report::{grouped, plural};
 use super::source::{Position, Source};
-use super::target::Target;
-use crate::terminal::{plural, print};
+use super::storage::Storage;
+use crate::database_map::DatabaseMap;
+use crate::io::{Io, suspend};
 
 /// How the import handles keys that already exist in the target.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -25,15 +23,16 @@ pub(super) enum Existing {
 }
 
 /// The number of databases in the target, and the value of `--map-database`.
-pub(super) struct TargetDatabases {
+#[derive(Debug)]
+pub struct TargetDatabases {
     count: u32,
     map: DatabaseMap,
 }
 
 impl TargetDatabases {
-    pub(super) async fn of(target: &mut Target, options: &Conflicts) -> Result<Self, String> {
-        let (map, count) = (options.database_map()?, target.databases().await?);
-        Ok(Self { count, map })
+    /// Describes a target with `count` databases.
+    pub const fn new(count: u32, map: DatabaseMap) -> Self {
+        Self { count, map }
     }
 
     /// Returns the database that receives the source's database `db`, whether or not it exists.
@@ -42,20 +41,21 @@ impl TargetDatabases {
     }
 }
 
-/// Decides whether to resume from the state file at `path`, and how to handle keys that already
-/// exist in the target.
+/// Decides whether to resume from the state file, and how to handle the `keys` that already exist
+/// in the target.
 ///
 /// Command-line options override the state file. The state file alone never permits overwriting
 /// keys, because clients may have written to the target since the file was saved.
 pub(super) async fn plan(
-    options: &Conflicts,
-    path: &Path,
-    source: &Source,
-    target: &mut Target,
+    io: &Io,
+    options: &ImportConfig,
+    storage: &Rc<dyn Storage>,
+    source: &Source<Io>,
+    keys: u64,
     target_databases: &TargetDatabases,
 ) -> Result<(Journal, Existing), String> {
-    let (keys, databases) = (target.count().await?, source.databases());
-    let earlier = Journal::read(path)?.filter(|journal| {
+    let databases = source.databases();
+    let earlier = Journal::read(storage)?.filter(|journal| {
         let chosen = journal.rules.databases;
         (keys > 0 || journal.position != Some(Position::Done))
             && journal.map == target_databases.map
@@ -88,9 +88,9 @@ pub(super) async fn plan(
             journal
         }
         None => {
-            let databases = choose(options.databases, &databases, target_databases)?;
+            let databases = choose(io, options.databases, &databases, target_databases).await?;
             Journal::new(
-                path,
+                storage,
                 SavedOptions { databases, keep },
                 target_databases.map.clone(),
             )
@@ -98,8 +98,7 @@ pub(super) async fn plan(
     };
     // Clients may reach an empty target during the copy. A key of a file is written only once,
     // unless a lower database has one of the same name.
-    let writes_once =
-        matches!(source, Source::File(_)) && journal.rules.databases != Databases::Merge;
+    let writes_once = source.files().is_some() && journal.rules.databases != DatabaseMode::Merge;
     match existing {
         Existing::Replace if writes_once && !options.replace => Ok((journal, Existing::Fail)),
         _ => Ok((journal, existing)),
@@ -108,13 +107,13 @@ pub(super) async fn plan(
 
 /// Fails if the source has keys for a database that the target lacks, or if `--map-database` would
 /// combine two databases.
-pub(super) fn check_fit(
-    chosen: Databases,
+pub fn check_fit(
+    chosen: DatabaseMode,
     databases: &[(u32, u64)],
     available: &TargetDatabases,
 ) -> Result<(), String> {
     // The other modes put all keys in database 0, which is then mapped.
-    let databases = if chosen == Databases::Same {
+    let databases = if chosen == DatabaseMode::Same {
         databases
     } else {
         &[(0, 0)]
@@ -138,13 +137,14 @@ pub(super) fn check_fit(
 ///
 /// 1. Use `requested`, the value of `--databases`.
 /// 2. Keep the database numbers if the target has enough databases, or any are mapped.
-/// 3. Prompt the user.
-fn choose(
-    requested: Option<Databases>,
+/// 3. Ask the driver.
+async fn choose(
+    io: &Io,
+    requested: Option<DatabaseMode>,
     databases: &[(u32, u64)],
     available: &TargetDatabases,
-) -> Result<Databases, String> {
-    let chosen = requested.unwrap_or(Databases::Same);
+) -> Result<DatabaseMode, String> {
+    let chosen = requested.unwrap_or(DatabaseMode::Same);
     let fit = check_fit(chosen, databases, available);
     if requested.is_some() || fit.is_ok() || available.map != DatabaseMap::default() {
         return fit.map(|()| chosen);
@@ -152,7 +152,7 @@ fn choose(
     let others: Vec<String> = databases
         .iter()
         .filter(|(database, _)| *database > 0)
-        .map(|(database, keys)| format!("{} in database {database}", HumanCount(*keys)))
+        .map(|(database, keys)| format!("{} in database {database}", grouped(*keys)))
         .collect();
     let question = format!(
         "The cluster's highest database is {}, but the source has keys in other databases: {}.\n  \
@@ -162,18 +162,12 @@ fn choose(
         available.count - 1,
         others.join(", ")
     );
-    if !stdin().is_terminal() {
-        return Err(format!("{question}\nChoose a mode with --databases"));
-    }
+    io.emit(ImportEvent::ModeNeeded(question).into());
     loop {
-        print(&format!("{question}\nEnter merge, prefix or skip:"));
-        let mut line = String::new();
-        let read = stdin().lock().read_line(&mut line);
-        if read.map_err(|error| error.to_string())? == 0 {
-            return Err("No mode was chosen, so nothing was copied".into());
-        }
-        if let Ok(chosen) = Databases::from_str(line.trim(), true) {
-            return check_fit(chosen, databases, available).map(|()| chosen);
+        let answer = io.mailbox().database_mode.take();
+        match answer {
+            Some(chosen) => return check_fit(chosen, databases, available).map(|()| chosen),
+            None => suspend().await,
         }
     }
 }

@@ -1,97 +1,143 @@
 //! Writes keys and function libraries to the target.
 
-use std::time::Instant;
+use core::future::poll_fn;
+use core::pin::pin;
+use core::task::Poll;
 
 use bytes::Bytes;
-use indicatif::ProgressBar;
-use shoal_archive::Piece;
-use shoal_archive::writer::{Command, Conflict, Outcome};
 use shoal_resp::Frame;
-use tokio::task::yield_now;
 
-use super::entry::{Databases, Entry, explain_rejection};
+use super::database_mode::DatabaseMode;
+use super::entry::{Entry, explain_rejection};
+use super::event::ImportEvent;
+use super::names::MergedNames;
+use super::network::Network;
 use super::plan::{Existing, check_fit};
 use super::progress::Progress;
-use super::report::{bar, speed};
+use super::report::{plural, speed};
 use super::source::{Batch, KeyError, Position, Source};
 use super::{Import, PassStats};
-use crate::terminal::plural;
+use crate::event::Event;
+use crate::io::{Io, suspend};
+use crate::piece::Piece;
+use crate::writer::{Command, Conflict, Outcome};
 
-/// Reads the next batch, after the commands for the previous one have had the chance to leave.
-/// Reading a file blocks the thread.
-pub(super) async fn read_ahead(source: &mut Source) -> Result<Option<Batch>, String> {
+/// Reads the next batch, and reports that `done` keys precede it. Reading a file blocks the driver,
+/// so the task yields before that to send its commands, and afterward to learn the time.
+pub(super) async fn read(
+    io: &Io,
+    source: &mut Source<Io>,
+    done: u64,
+) -> Result<Option<Batch>, String> {
+    let yield_now = || {
+        io.emit(ImportEvent::Advanced(done).into());
+        suspend()
+    };
     yield_now().await;
-    source.next().await
+    let batch = source.next().await;
+    yield_now().await;
+    batch
+}
+
+/// Awaits two futures at the same time.
+pub(super) async fn join<A, B>(
+    one: impl Future<Output = A>,
+    other: impl Future<Output = B>,
+) -> (A, B) {
+    let mut one = pin!(one);
+    let mut other = pin!(other);
+    let mut outputs = (Poll::Pending, Poll::Pending);
+    poll_fn(|context| {
+        if outputs.0.is_pending() {
+            outputs.0 = one.as_mut().poll(context);
+        }
+        if outputs.1.is_pending() {
+            outputs.1 = other.as_mut().poll(context);
+        }
+        match core::mem::replace(&mut outputs, (Poll::Pending, Poll::Pending)) {
+            (Poll::Ready(one), Poll::Ready(other)) => return Poll::Ready((one, other)),
+            incomplete => outputs = incomplete,
+        }
+        Poll::Pending
+    })
+    .await
 }
 
 impl Import {
     /// Copies all keys to the target, resuming from the position in the state file if there is one.
-    pub(super) async fn copy(&mut self, source: &mut Source) -> Result<(), String> {
-        let bar = self.begin_pass("copying", source)?;
+    pub(super) async fn copy(&mut self, source: &mut Source<Io>) -> Result<(), String> {
+        self.begin_pass("copying", source)?;
         match self.journal.position.clone() {
             Some(position) if source.seek(&position) => {
                 let copied = plural(self.journal.copied, "key", "keys");
-                bar.suspend(|| {
-                    (self.print)(&format!("Resuming the import: {copied} already copied"))
-                });
+                self.io
+                    .notice(format!("Resuming the import: {copied} already copied"));
             }
             Some(_) => {
-                bar.suspend(|| (self.print)(
-                    "Cannot resume, because the source has restarted or changed. Copying from the \
-                     beginning"));
+                let text = "Cannot resume, because the source has restarted or changed. Copying \
+                            from the beginning";
+                self.io.notice(text.into());
                 self.journal.copied = 0;
             }
             // Create the state file before the first key is written, so that even an import that is
             // interrupted immediately can be resumed.
             None => self.journal.record(Position::Start)?,
         }
-        let (began, before) = (Instant::now(), self.journal.copied);
-        let (mut stats, mut progress) = (PassStats::default(), Progress::new());
-        bar.set_position(before);
-        let mut batch = source.next().await?;
+        let io = self.io.clone();
+        let began = io.now();
+        let before = self.journal.copied;
+        let mut done = before;
+        let mut stats = PassStats::default();
+        let mut progress = Progress::new(began);
+        let mut batch = read(&io, source, done).await?;
         while let Some(Batch {
             entries,
-            read,
+            read: count,
             position,
             ..
         }) = batch
         {
             self.record_names(&entries);
-            let (next, stored) = tokio::join!(read_ahead(source), self.store(entries, &mut stats));
+            let (stored, next) =
+                join(self.store(entries, &mut stats), read(&io, source, done)).await;
             stored?;
             self.save_progress(&mut progress, position, before + stats.written)
                 .await?;
-            bar.inc(read);
+            done += count;
             batch = next?;
         }
-        bar.finish_and_clear();
+        io.emit(ImportEvent::PassEnded(done).into());
         self.save_progress(&mut progress, Position::End, before + stats.written)
             .await?;
-        (self.print)(&speed("copied", stats.written, began.elapsed()));
+        self.io
+            .notice(speed("copied", stats.written, io.now() - began));
         Ok(())
     }
 
-    /// Prepares to read all keys of the source, and returns a progress bar labeled `what`.
+    /// Prepares to read all keys of the source, and reports the pass as `stage`.
     ///
     /// Fails if the source has keys in a database that cannot be imported into the target. This is
     /// checked on every pass, because clients may have started to use another database.
     pub(super) fn begin_pass(
         &mut self,
-        what: &'static str,
-        source: &Source,
-    ) -> Result<ProgressBar, String> {
+        stage: &'static str,
+        source: &Source<Io>,
+    ) -> Result<(), String> {
         source.check_databases_known(self.databases)?;
         let databases = source.databases();
         check_fit(self.databases, &databases, &self.target_databases)?;
-        if self.databases == Databases::Merge && databases.len() > 1 {
-            self.names.get_or_insert_default();
+        if self.databases == DatabaseMode::Merge && databases.len() > 1 {
+            self.names
+                .get_or_insert_with(|| MergedNames::new(self.io.random()));
         }
-        Ok(self.pass.watch(bar(what, source.key_count())))
+        let total = source.key_count();
+        self.io.emit(ImportEvent::PassBegan { stage, total }.into());
+        Ok(())
     }
 
     pub(super) fn record_names(&mut self, entries: &[Entry]) {
         if let Some(names) = &mut self.names {
-            names.record(entries);
+            names.record(entries, self.io.now_ms());
         }
     }
 
@@ -124,13 +170,21 @@ impl Import {
             stats.written += u64::from(outcome == Outcome::Written);
             if outcome == Outcome::Kept {
                 stats.taken += 1;
-                self.pass.add_kept(placed.database, &placed.key);
+                self.report_kept(placed);
             } else if let Outcome::Rejected(error) = outcome {
                 let why = explain_rejection(&entry.payload, &error);
                 (self.refused).extend([KeyError::new(entry.database, &entry.key, &why)]);
             }
         }
         Ok(())
+    }
+
+    /// Reports a key that was not written, by its database and name in the target.
+    pub(super) fn report_kept(&self, placed: &Entry) {
+        self.io.emit(Event::Kept {
+            database: placed.database,
+            key: placed.key.clone(),
+        });
     }
 
     /// Returns `entry` with its database and its name in the target.
@@ -145,7 +199,7 @@ impl Import {
 
     /// Returns the database that receives the keys of the source's database `db`.
     pub(super) fn database_for(&self, db: u32) -> Result<u32, String> {
-        let is_kept = self.databases == Databases::Same;
+        let is_kept = self.databases == DatabaseMode::Same;
         self.target_databases
             .target_of(if is_kept { db } else { 0 })
     }
@@ -166,12 +220,15 @@ impl Import {
     }
 
     /// Copies the function libraries. Returns a description of each one that could not be copied.
-    pub(super) async fn copy_functions(&mut self, source: &Source) -> Result<Vec<String>, String> {
+    pub(super) async fn copy_functions(
+        &mut self,
+        source: &Source<Io>,
+    ) -> Result<Vec<String>, String> {
         let libraries = match source.functions().await {
             Ok(libraries) => libraries,
             Err(error) => return Ok(vec![format!("all function libraries: {error}")]),
         };
-        let conflict = match self.replace_functions {
+        let conflict = match self.config.replace {
             true => Conflict::Replace,
             false => Conflict::Keep,
         };
@@ -180,7 +237,7 @@ impl Import {
             .await?;
         if outcome.copied > 0 {
             let copied = plural(outcome.copied as u64, "library", "libraries");
-            (self.print)(&format!("Functions: {copied} copied"));
+            self.io.notice(format!("Functions: {copied} copied"));
         }
         let mut errors = outcome.refused;
         for error in &mut errors {
@@ -193,7 +250,8 @@ impl Import {
         }
         for error in outcome.taken {
             if self.existing == Existing::Keep {
-                (self.print)(&format!("Kept an existing function library: {error}"));
+                self.io
+                    .notice(format!("Kept an existing function library: {error}"));
             } else {
                 errors.push(format!(
                     "{error} with different code; use --replace or --keep"

@@ -2,7 +2,9 @@
 //! The key from the lowest-numbered database wins.
 
 use std::collections::HashMap;
-use std::hash::{BuildHasher, RandomState};
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use foldhash::fast::FixedState;
 
 use super::entry::{Entry, time_to_live};
 
@@ -13,16 +15,26 @@ use super::entry::{Entry, time_to_live};
 /// outdated copy of the same source key.
 ///
 /// Names are stored as 128-bit hashes, so memory usage does not depend on their length.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct MergedNames {
-    hasher: RandomState,
-    lowest: HashMap<[u64; 2], u32>,
+    salt: u64,
+    lowest: HashMap<[u64; 2], u32, FixedState>,
 }
 
 impl MergedNames {
+    /// Returns an empty set. A random `salt` keeps clients from choosing names with equal hashes.
+    pub(super) fn new(salt: u64) -> Self {
+        Self {
+            salt,
+            lowest: HashMap::default(),
+        }
+    }
+
     /// Records the names of the entries that have not expired.
-    pub(super) fn record(&mut self, entries: &[Entry]) {
-        let alive = entries.iter().filter(|entry| time_to_live(entry).is_some());
+    pub(super) fn record(&mut self, entries: &[Entry], now: i64) {
+        let alive = entries
+            .iter()
+            .filter(|entry| time_to_live(entry, now).is_some());
         for entry in alive {
             let hash = self.hash(entry);
             let lowest = self.lowest.entry(hash).or_insert(entry.database);
@@ -37,6 +49,10 @@ impl MergedNames {
     }
 
     fn hash(&self, entry: &Entry) -> [u64; 2] {
-        [0_u8, 1].map(|half| self.hasher.hash_one((half, &entry.key)))
+        [0_u8, 1].map(|half| {
+            let mut hasher = DefaultHasher::new();
+            (self.salt, half, &entry.key).hash(&mut hasher);
+            hasher.finish()
+        })
     }
 }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use shoal_resp::{Frame, write_command};
 
 use super::info::free_memory;
-use crate::remote::{Client, Failure};
+use crate::link::{Link, LinkError};
 
 /// The maximum `COUNT` argument of a `SCAN` command.
 const KEYS: u64 = 1000;
@@ -31,15 +31,16 @@ const DUMP_MAX: u64 = 16 << 20;
 /// The limit on the total size of the replies to one pipeline, derived from the server's free
 /// memory.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Budget {
+#[non_exhaustive]
+pub struct Budget {
     /// The bytes left below the server's `maxmemory`; `None` if it has no limit.
-    pub(super) free: Option<u64>,
+    pub free: Option<u64>,
 }
 
 impl Budget {
     /// The lowest limit on the size of a pipeline's replies. Used until the server's free memory is
     /// known.
-    pub(super) const SMALLEST: Self = Self { free: Some(0) };
+    pub const SMALLEST: Self = Self { free: Some(0) };
 
     pub(super) fn bytes(self) -> u64 {
         // Use only a quarter of the free memory, to leave room for allocator overhead and other
@@ -49,7 +50,7 @@ impl Budget {
     }
 
     /// Returns the size of the replies with which a large value is read.
-    pub(super) fn range_len(self) -> usize {
+    pub fn range_len(self) -> usize {
         self.bytes() as usize
     }
 
@@ -83,8 +84,8 @@ impl Budget {
 }
 
 /// An iteration over the keys of one database, in groups whose values fit into one pipeline.
-#[derive(Clone)]
-pub(super) struct Scan {
+#[derive(Clone, Debug)]
+pub struct Scan {
     /// The cursor of the `SCAN` call that returned the keys in `waiting`.
     pub(super) cursor: Bytes,
     /// The cursor for the next `SCAN` call, or `None` if the scan is complete.
@@ -95,11 +96,17 @@ pub(super) struct Scan {
     /// Whether the last group is one key that is known to be too large for `DUMP`.
     pub(super) is_large: bool,
     /// The memory usage of the first key of the last group, if it is known.
-    pub(super) last_size: Option<u64>,
+    pub last_size: Option<u64>,
+}
+
+impl Default for Scan {
+    fn default() -> Self {
+        Self::new()
+    }
 }
 
 impl Scan {
-    pub(super) const fn new() -> Self {
+    pub const fn new() -> Self {
         Self {
             next: Some(START),
             cursor: START,
@@ -111,34 +118,34 @@ impl Scan {
     }
 
     /// Returns an iteration over only `keys`.
-    pub(super) async fn of_keys(
-        client: &mut Client,
+    pub async fn of_keys(
+        link: &mut impl Link,
         keys: Vec<Bytes>,
         budget: Budget,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, LinkError> {
         let mut scan = Self::new();
         (scan.next, scan.budget) = (None, budget);
-        scan.measure(client, keys).await.map(|()| scan)
+        scan.measure(link, keys).await.map(|()| scan)
     }
 
-    pub(super) fn is_done(&self) -> bool {
+    pub fn is_done(&self) -> bool {
         self.waiting.is_empty() && self.next.is_none()
     }
 
     /// Returns the keys for the next `DUMP` pipeline: as many as fit into the reply size limit. The
     /// result can be empty before the end.
-    pub(super) async fn next_keys(&mut self, client: &mut Client) -> Result<Vec<Bytes>, Failure> {
-        self.next_selected(client, |_| true).await
+    pub async fn next_keys(&mut self, link: &mut impl Link) -> Result<Vec<Bytes>, LinkError> {
+        self.next_selected(link, |_| true).await
     }
 
     /// Like [`Self::next_keys`], but skips the keys that `select` rejects.
-    pub(super) async fn next_selected(
+    pub async fn next_selected(
         &mut self,
-        client: &mut Client,
+        link: &mut impl Link,
         select: impl Fn(&[u8]) -> bool,
-    ) -> Result<Vec<Bytes>, Failure> {
+    ) -> Result<Vec<Bytes>, LinkError> {
         if self.waiting.is_empty() {
-            self.find_keys(client, &select).await?;
+            self.find_keys(link, &select).await?;
         }
         let first = self.waiting.front();
         self.last_size = first.map(|it| it.1).filter(|it| *it < u64::MAX);
@@ -161,9 +168,9 @@ impl Scan {
     /// Also reads the server's free memory, which limits how many values one pipeline may request.
     async fn find_keys(
         &mut self,
-        client: &mut Client,
+        link: &mut impl Link,
         select: impl Fn(&[u8]) -> bool,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), LinkError> {
         let Some(cursor) = self.next.take() else {
             return Ok(());
         };
@@ -174,9 +181,9 @@ impl Scan {
             &mut request,
             &[b"SCAN", &cursor, b"COUNT", count.as_bytes()],
         );
-        let mut frames = client.exchange(&request, 2).await?;
-        frames.iter().try_for_each(Failure::check)?;
-        let unexpected = || Failure::Refused("unexpected reply to SCAN".into());
+        let mut frames = link.exchange(&request, 2).await?;
+        frames.iter().try_for_each(LinkError::check)?;
+        let unexpected = || LinkError::Refused("unexpected reply to SCAN".into());
         let (next, mut keys) = frames
             .pop()
             .and_then(parse_scan_reply)
@@ -186,16 +193,16 @@ impl Scan {
         self.cursor = cursor;
         self.next = (next != START).then_some(next);
         keys.retain(|key| select(key));
-        self.measure(client, keys).await
+        self.measure(link, keys).await
     }
 
     /// Measures each key with `MEMORY USAGE`, and queues the keys in `waiting`.
-    async fn measure(&mut self, client: &mut Client, keys: Vec<Bytes>) -> Result<(), Failure> {
+    async fn measure(&mut self, link: &mut impl Link, keys: Vec<Bytes>) -> Result<(), LinkError> {
         let mut request = Vec::new();
         for key in &keys {
             write_command(&mut request, &Budget::measure(key));
         }
-        let sizes = client.exchange(&request, keys.len()).await?;
+        let sizes = link.exchange(&request, keys.len()).await?;
         let sizes = sizes.iter().map(|reply| self.budget.size_in(reply));
         self.waiting = keys.into_iter().zip(sizes).collect();
         Ok(())
@@ -206,7 +213,7 @@ impl Scan {
 const START: Bytes = Bytes::from_static(b"0");
 
 /// Parses a `SCAN` reply into the next cursor and the keys.
-pub(super) fn parse_scan_reply(reply: Frame) -> Option<(Bytes, Vec<Bytes>)> {
+pub fn parse_scan_reply(reply: Frame) -> Option<(Bytes, Vec<Bytes>)> {
     let [cursor, keys] = reply.as_items()? else {
         return None;
     };

@@ -1,30 +1,32 @@
 //! Compares the target with the source, and copies the keys that differ.
 
-use std::time::Instant;
-
 use bytes::Bytes;
-use shoal_archive::Piece;
-use shoal_archive::writer::Command;
+use shoal_keyspace::Extensions;
 use shoal_rdb::{ExtendedStream, FieldWithTtl, Limits, Value, dump};
 use shoal_resp::Frame;
 
-use super::copy::read_ahead;
-use super::entry::{Databases, Entry, idempotent_id_expiry, now_ms, read_payload, time_to_live};
+use super::copy::{join, read};
+use super::entry::{Entry, idempotent_id_expiry, read_payload, time_to_live};
+use super::event::ImportEvent;
+use super::info::free_memory;
 use super::large_compare::LargeComparison;
+use super::network::Network;
 use super::plan::Existing;
-use super::report::{CopyErrors, speed};
+use super::report::{CopyErrors, plural, speed};
 use super::samples::Samples;
 use super::scan::Budget;
 use super::source::Source;
 use super::{Import, PassStats, modules};
-use crate::terminal::plural;
+use crate::io::Io;
+use crate::piece::Piece;
+use crate::writer::Command;
 
 /// The maximum number of passes that compare the target with the source. The import fails if the
 /// last pass still finds differences.
 const ROUNDS: u32 = 3;
 /// The tolerance, in milliseconds, when a key's TTL in the source is compared with its TTL in the
 /// target. The TTLs differ slightly because the two servers are queried at different times.
-pub(super) const TTL_SLACK_MS: i64 = 2000;
+pub const TTL_SLACK_MS: i64 = 2000;
 
 impl Import {
     /// Compares the target with the source and copies the differing keys. Repeats until a pass
@@ -32,24 +34,24 @@ impl Import {
     /// `None` if the target may have lost writes meanwhile.
     pub(super) async fn converge(
         &mut self,
-        source: &mut Source,
+        source: &mut Source<Io>,
     ) -> Result<Option<PassStats>, String> {
-        let only_db0 = self.databases == Databases::Skip;
-        source.rewind(only_db0).await?;
+        self.rewind(source).await?;
         let mut stats = PassStats::default();
         for _ in 0..ROUNDS {
             stats = self.compare(source).await?;
             if !self.confirm().await? {
                 return Ok(None);
             }
-            stats.resharded |= !source.rewind(only_db0).await?;
+            stats.resharded |= !self.rewind(source).await?;
             stats.has_lost_keys = !self.has_all(&stats.samples).await?;
             if stats.written == 0 && !stats.resharded && !stats.has_lost_keys {
                 break;
             }
         }
         // Unlike the copy, a comparison skips only the keys whose values differ.
-        self.pass.list_kept(stats.taken, self.print);
+        self.io
+            .emit(ImportEvent::Compared { kept: stats.taken }.into());
         Ok(Some(stats))
     }
 
@@ -57,7 +59,7 @@ impl Import {
     async fn has_all(&mut self, samples: &Samples) -> Result<bool, String> {
         let (commands, times): (Vec<_>, Vec<_>) = samples.queries().unzip();
         let replies = self.write(async |it| it.query(&commands).await).await?;
-        let soon = now_ms() + TTL_SLACK_MS;
+        let soon = self.io.now_ms() + TTL_SLACK_MS;
         let mut found = replies.iter().zip(times);
         Ok(found.all(|(reply, lasts_until)| reply.as_integer() >= Some(-1) || lasts_until <= soon))
     }
@@ -97,14 +99,18 @@ impl Import {
         failures
     }
 
-    async fn compare(&mut self, source: &mut Source) -> Result<PassStats, String> {
-        let (began, mut equal, mut stats) = (Instant::now(), 0, PassStats::default());
+    async fn compare(&mut self, source: &mut Source<Io>) -> Result<PassStats, String> {
+        let io = self.io.clone();
+        let began = io.now();
+        let mut stats = PassStats::default();
+        let mut equal = 0;
+        let mut done = 0;
         // Clear the list of keys that could not be copied. This pass retries all of them, so they
         // would otherwise be counted twice.
         self.refused = CopyErrors::default();
-        let bar = self.begin_pass("comparing", source)?;
-        let budget = self.target.budget().await?;
-        let mut batch = source.next().await?;
+        self.begin_pass("comparing", source)?;
+        let budget = self.budget().await?;
+        let mut batch = read(&io, source, done).await?;
         let mut large = LargeComparison::default();
         while let Some(mut current) = batch {
             self.record_names(&current.entries);
@@ -115,31 +121,46 @@ impl Import {
                 large.add(self, piece, budget, &mut stats).await?;
             }
             let differing = self.differing(&current.entries, budget, &mut stats.samples);
-            let (next, differing) = tokio::join!(read_ahead(source), differing);
+            let (differing, next) = join(differing, read(&io, source, done)).await;
             let differing = differing?;
             equal += (current.entries.len() - differing.len()) as u64;
             self.store(differing, &mut stats).await?;
             self.refused.extend(current.refused);
-            bar.inc(current.read);
+            done += current.read;
             batch = next?;
         }
         equal += large.equal;
-        large.finish(self, source, &mut stats).await?;
-        bar.finish_and_clear();
-        (self.print)(&speed("verified", equal, began.elapsed()));
+        large.finish(self, source, done, &mut stats).await?;
+        io.emit(ImportEvent::PassEnded(done).into());
+        self.io.notice(speed("verified", equal, io.now() - began));
         if stats.written > 0 {
-            (self.print)(&format!(
+            self.io.notice(format!(
                 "Copied {} that differed from the source",
                 plural(stats.written, "key", "keys")
             ));
         }
         if stats.taken + stats.shadowed > 0 {
-            (self.print)(&format!(
+            self.io.notice(format!(
                 "Skipped {} whose name is already used in the cluster for a different value",
                 plural(stats.taken + stats.shadowed, "key", "keys")
             ));
         }
         Ok(stats)
+    }
+
+    /// Returns a limit on the reply size of a pipeline that is safe for every primary, based on the
+    /// primary with the least free memory.
+    async fn budget(&mut self) -> Result<Budget, String> {
+        let infos = self
+            .writer
+            .infos("memory")
+            .await
+            .map_err(|error| error.to_string())?;
+        let free = infos
+            .iter()
+            .filter_map(|(_, info)| free_memory(&info.into()))
+            .min();
+        Ok(Budget { free })
     }
 
     /// Returns the entries that the target lacks or has with another value or TTL. Offers the
@@ -167,10 +188,16 @@ impl Import {
             let count = budget.fitting(sizes.iter().copied());
             sizes.drain(..count);
             let pipeline = entries.split_off(..count).unwrap_or_default();
-            let asked = now_ms();
+            let asked = self.io.now_ms();
             let replies = self.query(pipeline, ttl_then_dump).await?;
             for (entry, reply) in pipeline.iter().zip(replies.chunks(2)) {
-                match target_has_entry(entry, reply, asked) {
+                match target_has_entry(
+                    entry,
+                    reply,
+                    asked,
+                    self.io.now_ms(),
+                    &self.config.extensions,
+                ) {
                     true => samples.add(&self.placed(entry)?),
                     false => differing.push(entry.clone()),
                 }
@@ -182,8 +209,14 @@ impl Import {
 
 /// Returns whether the target has an equal copy of `entry`. `reply` holds the target's replies to
 /// `PTTL` and `DUMP` for the key, which were sent at the Unix time `asked`.
-fn target_has_entry(entry: &Entry, reply: &[Frame], asked: i64) -> bool {
-    let Some(left) = time_to_live(entry) else {
+fn target_has_entry(
+    entry: &Entry,
+    reply: &[Frame],
+    asked: i64,
+    now: i64,
+    extensions: &Extensions,
+) -> bool {
+    let Some(left) = time_to_live(entry, now) else {
         return true;
     };
     match reply {
@@ -191,7 +224,7 @@ fn target_has_entry(entry: &Entry, reply: &[Frame], asked: i64) -> bool {
         [Frame::Integer(there), Frame::Bulk(payload)] => {
             // The target has read the TTL at any time since `asked`.
             let left = (entry.expires).map_or(0, |at| (at - asked).min(*there).max(left));
-            is_same_ttl(*there, left) && is_same(&entry.payload, payload)
+            is_same_ttl(*there, left) && is_same(&entry.payload, payload, now, extensions)
         }
         // The target does not have the key. Still count the two sides as equal if the source's key
         // is about to expire, because the target's copy may have expired first. The same applies to
@@ -200,7 +233,7 @@ fn target_has_entry(entry: &Entry, reply: &[Frame], asked: i64) -> bool {
             let no_fields_left = || {
                 let value = dump::read(&entry.payload, &Limits::default());
                 value.is_ok_and(|value| {
-                    drop_expiring(value, now_ms() + TTL_SLACK_MS).is_empty_aggregate()
+                    drop_expiring(value, now + TTL_SLACK_MS).is_empty_aggregate()
                 })
             };
             (1..TTL_SLACK_MS).contains(&left)
@@ -218,7 +251,8 @@ pub(super) const fn is_same_ttl(there: i64, left: i64) -> bool {
     }
 }
 
-pub(super) fn is_same(one: &[u8], other: &[u8]) -> bool {
+/// Returns whether two `DUMP` payloads have the same value at the Unix time `now`, in milliseconds.
+pub fn is_same(one: &[u8], other: &[u8], now: i64, extensions: &Extensions) -> bool {
     if one == other {
         return true;
     }
@@ -228,12 +262,12 @@ pub(super) fn is_same(one: &[u8], other: &[u8]) -> bool {
     {
         return true;
     }
-    let until = now_ms() + TTL_SLACK_MS;
+    let until = now + TTL_SLACK_MS;
     let (Ok(one), Ok(other)) = (read_payload(one), read_payload(other)) else {
         return false;
     };
     if let (Value::Module(_), Value::Module(_)) = (&one, &other) {
-        return one == other || modules::load_as_equal(&one, &other);
+        return one == other || modules::load_as_equal(&one, &other, extensions);
     }
     let [one, other] = [one, other].map(|value| normalize(value, until));
     stream_settings(&one) == stream_settings(&other) && one.has_same_content(&other)
@@ -292,6 +326,7 @@ mod tests {
     use super::*;
 
     const EXPIRED: u64 = 1;
+    const NOW: i64 = 1 << 40;
     const LIVE: u64 = 1 << 50;
 
     fn stream(change: impl FnOnce(&mut ExtendedStream)) -> Value {
@@ -303,6 +338,10 @@ mod tests {
     fn with_record(iid: &'static str, ms: u64) -> Value {
         let records = vec![(iid.into(), StreamId { ms, seq: 0 })];
         stream(|whole| whole.idempotency.producers = vec![("p".into(), records)])
+    }
+
+    fn is_same(one: &[u8], other: &[u8]) -> bool {
+        super::is_same(one, other, NOW, &Extensions::default())
     }
 
     fn same(one: &Value, other: &Value) -> bool {
@@ -324,7 +363,7 @@ mod tests {
         let counted = stream(|whole| whole.idempotency.duplicates = 5);
         for value in [counted, with_record("i", EXPIRED)] {
             assert!(same(&value, &Value::Stream(Box::default())));
-            assert!(!is_extended_stream(&write_payload(&value, 11)));
+            assert!(!is_extended_stream(&write_payload(&value, 11, NOW)));
         }
     }
 
@@ -333,7 +372,7 @@ mod tests {
         let configured = stream(|whole| whole.idempotency.max_size = 7);
         for value in [configured, with_record("i", LIVE)] {
             assert!(!same(&value, &stream(|_| {})));
-            assert!(is_extended_stream(&write_payload(&value, 11)));
+            assert!(is_extended_stream(&write_payload(&value, 11, NOW)));
         }
         assert!(same(&with_record("i", LIVE), &with_record("j", LIVE)));
         assert!(!same(&with_record("i", LIVE), &with_record("i", LIVE + 1)));

@@ -1,0 +1,59 @@
+//! Checks before the first write whether the source can fit into the target.
+
+use super::database_mode::DatabaseMode;
+use super::event::ImportEvent;
+use super::network::Network;
+use super::source::Source;
+use crate::database_map::DatabaseMap;
+use crate::writer::Demand;
+
+/// Fails if the keys certainly do not fit. A server's use of memory proves nothing about another's,
+/// so it only decides whether measuring the keys is worth a pass over the source.
+///
+/// `check` must run [`Writer::check_room`](crate::writer::Writer::check_room), and `report`
+/// receives the progress.
+pub async fn check_room(
+    source: &mut Source<impl Network>,
+    map: &DatabaseMap,
+    mode: Option<DatabaseMode>,
+    mut check: impl AsyncFnMut(Demand) -> Result<(), String>,
+    mut report: impl FnMut(ImportEvent),
+) -> Result<(), String> {
+    let target_of = |db| match mode {
+        // A merge can skip any key of another database.
+        Some(DatabaseMode::Merge | DatabaseMode::Skip) if db > 0 => None,
+        Some(DatabaseMode::Prefix) => map.target_of(0).ok(),
+        _ => map.target_of(db).ok(),
+    };
+    if let Some(files) = source.files() {
+        return check(files.demand().mapped(target_of)).await;
+    }
+    let nodes = source
+        .servers()
+        .into_iter()
+        .flat_map(|(servers, _)| servers.nodes());
+    let used = nodes.filter_map(|(_, info)| info.number::<u64>("used_memory"));
+    // The margin spares the copy of a full server into an equal one.
+    let estimate = used.fold(0, u64::saturating_add) / 5 * 4;
+    let fullest = source.databases().into_iter().max_by_key(|it| it.1);
+    let estimate = Demand::of(fullest.map_or(0, |it| it.0), estimate);
+    if check(estimate.mapped(target_of)).await.is_ok() {
+        return Ok(());
+    }
+    report(ImportEvent::PassBegan {
+        stage: "measuring",
+        total: source.key_count(),
+    });
+    let mut demand = Demand::default();
+    let mut done = 0;
+    while let Some(batch) = source.next().await? {
+        for entry in &batch.entries {
+            demand.add_payload(entry.database, &entry.key, &entry.payload);
+        }
+        check(demand.mapped(target_of)).await?;
+        done += batch.read;
+        report(ImportEvent::Advanced(done));
+    }
+    report(ImportEvent::PassEnded(done));
+    source.rewind()
+}
