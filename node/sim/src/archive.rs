@@ -104,12 +104,12 @@ impl ArchiveProcess {
         tap: Tap<'_>,
     ) -> Option<UnixMillis> {
         while self.result.is_none()
-            && self.transfer(world, tap)
+            && self.transfer(world, None, tap)
                 | self.answer(world.now(), store)
                 | self.wake_at.is_some_and(|it| it <= world.now())
         {
             let known = self.events.len();
-            self.poll(world);
+            self.poll(world, None);
             for event in &self.events[known..] {
                 if let Event::Applied(time) = event {
                     return Some(*time);
@@ -117,6 +117,29 @@ impl ArchiveProcess {
             }
         }
         None
+    }
+
+    /// Takes the smallest step of an import from `source` into `target`: either bytes move, or the
+    /// task handles them. Returns `false` if the task waits.
+    pub(crate) fn step_import(&mut self, source: &mut World, target: &mut World) -> bool {
+        if self.result.is_some() {
+            return false;
+        } else if self.wake_at.is_some_and(|time| time <= target.now()) {
+            self.poll(target, Some(source));
+            return true;
+        }
+        let has_input = self.transfer(target, Some(source), &mut |_, _, _| true);
+        if has_input {
+            self.wake_at = Some(target.now());
+        }
+        has_input
+    }
+
+    /// Like [`Self::kill`], for an import.
+    pub(crate) fn kill_import(self, source: &mut World, target: &mut World) {
+        for (id, socket) in self.sockets {
+            world_of(id, target, Some(source)).disconnect(socket.connection);
+        }
     }
 
     /// Returns whether the task is still asking its configured node for the other nodes. It takes
@@ -142,7 +165,7 @@ impl ArchiveProcess {
         }
     }
 
-    fn poll(&mut self, world: &mut World) {
+    fn poll(&mut self, world: &mut World, mut source: Option<&mut World>) {
         let unix_micros = world.unix_millis().saturating_add_signed(self.clock_offset) * 1000;
         let instant = world.now();
         loop {
@@ -152,6 +175,7 @@ impl ArchiveProcess {
             }) {
                 Action::Connect(id, address) => {
                     self.connects += 1;
+                    let world = world_of(id, world, source.as_deref_mut());
                     let host = HostId::from_ip(&address.host);
                     match host.and_then(|it| Some((it, world.connect(it)?))) {
                         Some((host, connection)) => {
@@ -179,7 +203,7 @@ impl ArchiveProcess {
                 }
                 Action::Close(id) => {
                     if let Some(socket) = self.sockets.remove(&id) {
-                        world.disconnect(socket.connection);
+                        world_of(id, world, source.as_deref_mut()).disconnect(socket.connection);
                     }
                 }
                 Action::Store(id, request) => {
@@ -200,9 +224,15 @@ impl ArchiveProcess {
     }
 
     /// Moves bytes in both directions, and returns whether the task has new input.
-    fn transfer(&mut self, world: &mut World, tap: Tap<'_>) -> bool {
+    fn transfer(
+        &mut self,
+        world: &mut World,
+        mut source: Option<&mut World>,
+        tap: Tap<'_>,
+    ) -> bool {
         let mut has_input = false;
         for (id, socket) in &mut self.sockets {
+            let world = world_of(*id, world, source.as_deref_mut());
             let mut len = socket.unsent.len();
             let is_ack = socket.unsent.starts_with(b"*3\r\n$8\r\nREPLCONF");
             if len > 0 && self.writes_left != Some(0) {
@@ -248,4 +278,13 @@ impl ArchiveProcess {
         }
         self.requests.len() < before
     }
+}
+
+/// Returns the world to which a connection leads.
+fn world_of<'a>(
+    id: ConnectionId,
+    world: &'a mut World,
+    source: Option<&'a mut World>,
+) -> &'a mut World {
+    source.filter(|_| id.is_import_source()).unwrap_or(world)
 }

@@ -5,8 +5,9 @@ use core::time::Duration;
 use shoal_archive::piece::STAGING_PREFIX;
 use shoal_archive::{Error, MemoryStore, Task};
 use shoal_simnet::HostId;
-use shoal_simworld::{Draw, Keys, SimError, World, difference};
+use shoal_simworld::{Draw, Keys, SimError, difference};
 
+use super::fault::{Fault, Victim};
 use super::target::{Target, spawn};
 use crate::harness::cluster::Cluster;
 
@@ -14,21 +15,6 @@ use crate::harness::cluster::Cluster;
 const IDLE_TIME: Duration = Duration::from_millis(300);
 /// The time for which a replica may lag. Most copies have sent all their writes by then.
 const LAG_TIME: Duration = Duration::from_millis(400);
-
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-enum Fault {
-    /// The tool is killed, and started again.
-    Interruption,
-    /// A replica that has none of the writes takes over.
-    Failover,
-    /// A primary loses power, and restarts.
-    Restart,
-    ClosedConnections,
-    Migration,
-    Eviction,
-    /// A primary refuses writes until the tool has ended.
-    FullMemory,
-}
 
 /// Runs a `task` to its end. If the fault has taken the target's memory, the task may fail once.
 ///
@@ -48,21 +34,9 @@ pub(super) fn run(
         process.clock_offset = i64::MIN;
         process
     };
-    let fault = draw.pick(&[
-        Interruption,
-        Failover,
-        Restart,
-        ClosedConnections,
-        Migration,
-        Eviction,
-        FullMemory,
-    ]);
-    let no_replica = || SimError::Wrong("the target has no replica".into());
-    let (replica, primary) = target.world.replicas().next().ok_or_else(no_replica)?;
-    let limit = target
-        .world
-        .data(primary)
-        .map_or(0, |it| it.config().maxmemory());
+    let fault = draw.pick(&Fault::ALL);
+    let victim = Victim::of(target)?;
+    let replica = victim.replica;
     let (mut process, most) = (start(draw), draw.pick(&[2, 8, 64]));
     process.writes_left = draw.one_in(2).then(|| 1 + draw.below(most));
     if fault == Failover && process.writes_left.is_some() {
@@ -96,31 +70,10 @@ pub(super) fn run(
         }
         (process.writes_left, visible) = (None, Some(target.keys()));
         cluster.record(HostId(0), &format!("copy: {fault:?}"));
-        let world = &mut target.world;
-        match fault {
-            Interruption => core::mem::replace(process, start(draw)).kill(world, store),
-            Failover => {
-                world.command(replica, &["CLUSTER", "FAILOVER", "TAKEOVER"]);
-                world.run_for(Duration::from_millis(draw.pick(&[0, 100])))?;
-                world.resume_replication(replica)?;
-            }
-            Restart => {
-                world.lose_power(primary);
-                world.restart(primary)?;
-            }
-            ClosedConnections => _ = world.command(primary, &["CLIENT", "KILL", "TYPE", "normal"]),
-            Migration => _ = target.move_slot(cluster, draw),
-            Eviction => {
-                configure(
-                    world,
-                    primary,
-                    "maxmemory-policy allkeys-random maxmemory 1",
-                );
-                configure(world, primary, &format!("maxmemory {limit}"));
-            }
-            FullMemory => configure(world, primary, "maxmemory-policy noeviction maxmemory 1"),
+        if fault == Interruption {
+            core::mem::replace(process, start(draw)).kill(&mut target.world, store);
         }
-        Ok(())
+        victim.inject(fault, target, cluster, draw)
     })?;
     for event in &process.events {
         cluster.note(HostId(0), format_args!("> copy: {event:?}"));
@@ -131,7 +84,7 @@ pub(super) fn run(
         return Ok(result);
     };
 
-    configure(&mut target.world, primary, &format!("maxmemory {limit}"));
+    victim.restore_memory(target);
     if let (Eviction, Err(Error::Evicted(_)))
     | (FullMemory, Err(Error::Full(..) | Error::Unsuitable(_))) = (fault, &result)
     {
@@ -156,11 +109,4 @@ pub(super) fn run(
         "a key was incomplete during a copy, or is lost: {change:?}"
     );
     Ok(result)
-}
-
-fn configure(world: &mut World, host: HostId, options: &str) {
-    world.command(
-        host,
-        &Vec::from_iter(["CONFIG", "SET"].into_iter().chain(options.split(' '))),
-    );
 }

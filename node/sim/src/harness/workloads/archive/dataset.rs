@@ -1,12 +1,10 @@
 //! The input of an import or of the restore of a backup, and the data that must result from it.
-//!
-//! The readers and the writer are those of the commands. Their state files, and their final
-//! comparison with the source, are outside the simulator.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use shoal_archive::piece::{FileItem, FileReader, RangeReader, pieces_of};
+use shoal_archive::import::{Batch, Files, Position};
+use shoal_archive::piece::{FileItem, FileReader, Piece, RangeReader, pieces_of};
 use shoal_archive::writer::{Demand, Entry, Source, WriteConfig};
 use shoal_archive::{Error, Task};
 use shoal_core::shoal_keyspace::shoal_rdb::{Item, RdbError, VERSION_MAX, Value, dump};
@@ -18,7 +16,7 @@ use super::target::Target;
 use crate::archive::ArchiveProcess;
 use crate::harness::workloads::{encode, words};
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Dataset {
     entries: Vec<Entry>,
     demand: Demand,
@@ -96,6 +94,15 @@ impl Dataset {
                 .copy(&mut source, &libraries, replace)
                 .await
                 .map(drop)
+        })
+    }
+
+    /// Returns the data as the files of an import, in batches of `len` keys or pieces.
+    pub(super) fn files(&self, len: usize) -> Box<dyn Files> {
+        Box::new(Backup {
+            dataset: self.clone(),
+            len,
+            next: 0,
         })
     }
 
@@ -187,5 +194,62 @@ impl Source for Batches {
 
     fn rewind(&mut self) {
         self.next = 0;
+    }
+}
+
+struct Backup {
+    dataset: Dataset,
+    len: usize,
+    /// The index of the next entry.
+    next: usize,
+}
+
+impl Files for Backup {
+    fn databases(&self) -> Vec<(u32, u64)> {
+        Vec::from_iter(self.dataset.expected.keys().map(|(db, _)| (*db as u32, 1)))
+    }
+
+    fn demand(&self) -> &Demand {
+        &self.dataset.demand
+    }
+
+    fn functions(&self) -> Vec<Bytes> {
+        Vec::from_iter(self.dataset.libraries.iter().cloned().map(Bytes::from))
+    }
+
+    fn warnings(&self) -> &[String] {
+        &[]
+    }
+
+    fn keep_only_db0(&mut self) {
+        self.dataset.entries.retain(|entry| entry.database == 0);
+    }
+
+    fn seek(&mut self, position: &Position) -> bool {
+        let Position::File { keys, .. } = position else {
+            return false;
+        };
+        self.next = *keys as usize;
+        true
+    }
+
+    fn next(&mut self) -> Result<Option<Batch>, String> {
+        let all = &self.dataset.entries;
+        let entries = Vec::from_iter(all.iter().skip(self.next).take(self.len).cloned());
+        self.next += entries.len();
+        // A resumed import starts with the first piece of an unfinished value.
+        let is_last = |entry: &Entry| Piece::ends_key(&entry.payload);
+        let complete = all[..self.next].iter().rposition(is_last);
+        let position = Position::File {
+            stamp: "backup".into(),
+            keys: complete.map_or(0, |index| index as u64 + 1),
+        };
+        let read = entries.iter().filter(|entry| is_last(entry)).count() as u64;
+        Ok((!entries.is_empty()).then(|| Batch::new(entries, Vec::new(), read, position)))
+    }
+
+    fn rewind(&mut self) -> Result<(), String> {
+        self.next = 0;
+        Ok(())
     }
 }

@@ -4,6 +4,8 @@
 mod conservation;
 mod copy;
 mod dataset;
+mod fault;
+mod import;
 mod standby;
 mod states;
 mod target;
@@ -379,6 +381,7 @@ impl Workload for Archived {
             self.check_copy(cluster, &mut target, &import, "copy: imported keys")?;
             let backup = Dataset::back_up(&mut target, self.config.piece_len)?;
             self.check_copy(cluster, &mut target, &backup, "copy: keys of a backup")?;
+            import::check(cluster, &mut target, &backup, &mut self.draw)?;
         }
         if let Some(standby) = self.standby.take() {
             standby.promote(&mut self.store, &mut self.states, end, &mut self.draw)?;

@@ -5,12 +5,13 @@ use core::time::Duration;
 use shoal_archive::{Error, MemoryStore, Task};
 use shoal_simnet::HostId;
 use shoal_simworld::{
-    Draw, Keys, MANAGED, Options, SimError, World, difference, keys_by_slot, libraries,
+    Draw, Keys, MANAGED, Options, Session, SimError, World, difference, keys_by_slot, libraries,
 };
-use shoal_slots::{DatabaseSet, Instant, SyncMode};
+use shoal_slots::{DatabaseSet, Instant, SyncMode, UnixMillis};
 
 use crate::archive::ArchiveProcess;
 use crate::harness::cluster::{Cluster, TIMEOUT};
+use crate::harness::workloads::{encode, words};
 
 const DAY: Duration = Duration::from_secs(86_400);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
@@ -214,6 +215,45 @@ impl Target {
         let slots = slots.into_iter().flatten();
         let owned = slots.filter(|(slot, _)| self.world.owner_of_slot(*slot) == Some(owner));
         owned.flat_map(|(_, keys)| keys).collect()
+    }
+
+    /// Returns the Unix time in milliseconds at which a key expires.
+    pub(super) fn expiry(&self, db: usize, key: &[u8]) -> Option<i64> {
+        let keyspace = self.world.data(self.owner_of(db, key)?)?.keyspace();
+        keyspace.dump_key(db, key, UnixMillis(0))?.expire_at
+    }
+
+    /// Executes the command `name` for a key, with the further arguments `rest`.
+    pub(super) fn execute(
+        &mut self,
+        db: usize,
+        name: &str,
+        key: &[u8],
+        rest: &[&str],
+    ) -> Result<(), SimError> {
+        let owner = self.owner_of(db, key);
+        let session = owner.and_then(|host| Session::open_in(&mut self.world, host, db, &[]));
+        let mut session = session.ok_or_else(|| SimError::Wrong("a key has no primary".into()))?;
+        let args = [name.as_bytes(), key]
+            .into_iter()
+            .chain(rest.iter().map(|arg| arg.as_bytes()));
+        session.send(&mut self.world, &encode(&[words(args)]));
+        let deadline = self.world.now() + TIMEOUT;
+        let reply = loop {
+            match session.poll_reply(&mut self.world) {
+                Some(reply) => break reply,
+                None => self.run_for(Duration::from_millis(1))?,
+            }
+            ensure!(self.world.now() < deadline, "{name} gets no reply");
+        };
+        session.disconnect(&mut self.world);
+        ensure!(reply.as_error().is_none(), "{name} fails: {reply:?}");
+        Ok(())
+    }
+
+    fn owner_of(&self, db: usize, key: &[u8]) -> Option<HostId> {
+        let slot = self.world.newest_layout().unsharded.slot_of_key(db, key);
+        self.world.owner_of_slot(slot)
     }
 
     /// Returns a new RDB file of a node.
