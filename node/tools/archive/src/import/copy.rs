@@ -152,20 +152,23 @@ impl Import {
             stats.shadowed += shadowed.filter(|it| Piece::ends_key(&it.payload)).count() as u64;
         }
         // List a key before it is written, so that a killed process leaves a complete list.
-        // Without `REPLACE`, only the reply shows whether the key is a copy.
         let replace = self.existing == Existing::Replace;
-        if replace {
-            self.record_copies(entries.iter().filter(|it| Piece::ends_key(&it.payload)))?;
-        }
+        let is_listed = self.expect_writes(&entries).await?;
+        let listed = entries
+            .iter()
+            .zip(&is_listed)
+            .filter(|(_, is_listed)| **is_listed);
+        self.record_copies(listed.map(|(entry, _)| entry))?;
         let placed = entries.iter().map(|entry| self.placed(entry));
         let placed = placed.collect::<Result<Vec<_>, _>>()?;
         let outcomes = self
             .write(async |it| it.put(&placed, replace).await)
             .await?;
-        if !replace {
-            let written = (entries.iter().zip(&outcomes)).filter(|it| *it.1 == Outcome::Written);
-            self.record_copies(written.map(|(entry, _)| entry))?;
-        }
+        // A key that existed can be gone by the time of the write.
+        let is_unlisted =
+            |index: &usize| outcomes[*index] == Outcome::Written && !is_listed[*index];
+        let unlisted = (0..outcomes.len()).filter(is_unlisted);
+        self.record_copies(unlisted.map(|index| &entries[index]))?;
         for ((entry, placed), outcome) in entries.iter().zip(&placed).zip(outcomes) {
             stats.written += u64::from(outcome == Outcome::Written);
             if outcome == Outcome::Kept {
@@ -177,6 +180,21 @@ impl Import {
             }
         }
         Ok(())
+    }
+
+    /// Returns for each entry whether it will complete a key that belongs in the list of copies.
+    async fn expect_writes(&mut self, entries: &[Entry]) -> Result<Vec<bool>, String> {
+        let ends_key = entries.iter().map(|entry| Piece::ends_key(&entry.payload));
+        if self.existing == Existing::Replace || self.copies.is_none() {
+            return Ok(ends_key.collect());
+        }
+        let ttl = |db, key: &Bytes| [Command::new(db, key, &[&b"PTTL"[..], key])];
+        let replies = self.query(entries, ttl).await?;
+        let is_missing = replies.iter().map(|reply| *reply == Frame::Integer(-2));
+        Ok(ends_key
+            .zip(is_missing)
+            .map(|(ends_key, is_missing)| ends_key && is_missing)
+            .collect())
     }
 
     /// Reports a key that was not written, by its database and name in the target.

@@ -9,6 +9,7 @@ mod damage;
 mod failed_writes;
 mod format;
 mod gaps;
+mod import;
 mod latest;
 mod losses;
 mod outages;
