@@ -5,6 +5,7 @@ mod action;
 mod archive;
 mod archiver;
 mod chain;
+mod checksum;
 #[doc(hidden)]
 pub mod command;
 mod connection;

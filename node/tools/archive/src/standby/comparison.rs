@@ -10,17 +10,16 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use shoal_slots::{SLOT_COUNT, Slot, SlotSet, UnixMillis};
 
-use super::Standby;
-use super::checksum::Checksums;
 use super::follower::Follower;
+use super::{Standby, checksum};
 use crate::archive::Archive;
+use crate::checksum::{HORIZON, SlotSums};
 use crate::error::{Error, Result};
 use crate::event::Event;
 use crate::format::{Index, Part};
 use crate::io::{Io, Job, suspend};
 use crate::mark::{FIRST_SLOT, TrackId, slot_of};
-use crate::piece::Piece;
-use crate::restore::{Evaluator, RestoreConfig, Spooled};
+use crate::restore::{Evaluator, RestoreConfig};
 use crate::store::Store;
 use crate::target::Target;
 
@@ -30,8 +29,6 @@ const STEP_TIME: Duration = Duration::from_secs(1);
 const SLICE_DIVISOR: usize = 512;
 /// The greatest number of slices, because each may scan all names.
 const SLICES_MAX: usize = 256;
-/// The distance of a sample's horizon, which covers the difference between the clocks.
-const HORIZON: Duration = Duration::from_secs(10);
 
 /// One comparison of all slots. It outlasts the connections to the standby.
 pub(super) struct Comparison {
@@ -150,15 +147,14 @@ impl Comparison {
         let horizon = times.fold(io.unix(), Ord::max) + HORIZON;
 
         let slots = SlotSet::from_iter(slice.iter().map(|(slot, _)| *slot));
-        let mut checksums = Checksums::new(&config.extensions)?;
         set_no_touch(target, b"ON").await?;
-        let result = checksums.read(target, &slots, horizon).await;
+        let result = checksum::read(target, &config.extensions, &slots, horizon).await;
         if !matches!(result, Err(Error::Unavailable(..))) {
             target.select(0).await?;
             set_no_touch(target, b"OFF").await?;
             target.keep_alive(Store::clear_scratch(io)).await?;
         }
-        result?;
+        let checksums = result?;
         // A former owner would have listed no keys.
         target.check_unchanged().await?;
         for (slot, point) in slice {
@@ -252,21 +248,13 @@ impl Evaluation {
         (source.keeps_expired, source.ends) = (true, Some(ends.collect()));
         source.add(point, &slots).await?;
 
-        let mut checksums = Checksums::new(&self.config.extensions)?;
-        let chunks = source.keys.chunks();
-        for chunk in 0..chunks {
-            io.progress("Comparing", chunk as u64, chunks as u64);
-            for entry in Spooled::parse(&source.keys.read(chunk).await?.into())? {
-                let slot = slot_of(point.mark.unsharded, entry.database, &entry.key);
-                if let Some((slot, sample)) = sample_of(slot) {
-                    checksums.add(&entry.payload, sample.horizon)?;
-                    if Piece::ends_key(&entry.payload) {
-                        let name = (entry.database, &entry.key[..]);
-                        checksums.end_key(*slot, name, entry.expires, sample.horizon)?;
-                    }
-                }
-            }
-        }
+        let checksums =
+            SlotSums::of_spool(io, &self.config.extensions, &mut source.keys, |entry| {
+                let (slot, sample) =
+                    sample_of(slot_of(point.mark.unsharded, entry.database, &entry.key))?;
+                Some((*slot, sample.horizon))
+            })
+            .await?;
         let mut verdict = Verdict::default();
         for (slot, sample) in &self.samples {
             if sample.offset >= source.end_min {

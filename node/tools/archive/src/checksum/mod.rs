@@ -1,0 +1,123 @@
+//! Checksums that are equal for all copies of a key, whatever their encodings.
+//!
+//! Keys and hash fields that expire up to a *horizon* count as absent, because one copy can already
+//! lack them.
+
+mod remote;
+mod slots;
+
+use core::hash::{Hash, Hasher};
+use core::time::Duration;
+use std::hash::DefaultHasher;
+
+use shoal_keyspace::Extensions;
+use shoal_rdb::ValueType;
+use shoal_slots::UnixMillis;
+
+use crate::error::Result;
+use crate::piece::{Digest, Elements, Kind, PIECE_LEN, Piece, pieces_of};
+use crate::replica::Replica;
+pub(crate) use remote::{Server, read};
+pub(crate) use slots::SlotSums;
+
+/// The distance of a horizon, which covers the difference between the clocks.
+pub(crate) const HORIZON: Duration = Duration::from_secs(10);
+const HYPERLOGLOG_MAGIC: &[u8] = b"HYLL";
+/// The length above which a string is not a HyperLogLog.
+const HYPERLOGLOG_LEN_MAX: usize = 32 << 10;
+
+/// The checksum of one key.
+#[derive(Clone, Copy)]
+pub(crate) struct Checksum {
+    pub(crate) content: u64,
+    pub(crate) expiry: Option<i64>,
+}
+
+/// Computes the checksums of keys, one at a time.
+pub(crate) struct KeyHasher {
+    /// Loads the values whose serialized form depends on their node.
+    loader: Replica,
+    value: Option<Value>,
+}
+
+/// The part of the current key's value that has been added.
+struct Value {
+    digest: Digest,
+    /// The start of a string, which is all of a HyperLogLog.
+    text: Vec<u8>,
+    /// The hash of a value that has no pieces.
+    opaque: Option<u64>,
+}
+
+impl KeyHasher {
+    pub(crate) fn new(extensions: &Extensions) -> Result<Self> {
+        Ok(Self {
+            loader: Replica::new(0, extensions, 0, UnixMillis(0))?,
+            value: None,
+        })
+    }
+
+    /// Adds the current key's `DUMP` payload, or its next piece.
+    pub(crate) fn add(&mut self, payload: &[u8], horizon: UnixMillis) -> Result<()> {
+        let value = self.value.get_or_insert_with(|| Value {
+            digest: Digest::exact(horizon.0),
+            text: Vec::new(),
+            opaque: None,
+        });
+        if let Some(piece) = Piece::parse(payload) {
+            value.add(piece);
+        } else if payload.first() != Some(&ValueType::Module.id())
+            && let Some(pieces) = pieces_of(payload, PIECE_LEN)
+        {
+            for piece in pieces {
+                if let Some(piece) = Piece::parse(&piece?) {
+                    value.add(piece);
+                }
+            }
+        } else {
+            // An extension can load the same content from several versions of its encoding.
+            let loaded = (self.loader).call(0, &[b"RESTORE", b"", b"0", payload, b"REPLACE"]);
+            let saved = loaded.ok().and_then(|_| self.loader.payload(0, b""));
+            value.opaque = Some(hash(saved.as_deref().unwrap_or(payload)));
+            self.loader.reclaim();
+        }
+        Ok(())
+    }
+
+    /// Completes the current key. Returns `None` if it counts as absent.
+    pub(crate) fn finish(
+        &mut self,
+        expiry: Option<i64>,
+        horizon: UnixMillis,
+    ) -> Result<Option<Checksum>> {
+        let is_lasting = expiry.is_none_or(|time| time > horizon.0);
+        let Some(value) = self.value.take().filter(|_| is_lasting) else {
+            return Ok(None);
+        };
+        let text = &value.text;
+        let content = if text.starts_with(HYPERLOGLOG_MAGIC) && text.len() <= HYPERLOGLOG_LEN_MAX {
+            // Each node chooses the encoding of the registers by its own options.
+            self.loader.call(0, &[b"SET", b"", text])?;
+            Some(self.loader.digest())
+        } else {
+            value.opaque.or_else(|| value.digest.finish())
+        };
+        Ok(content.map(|content| Checksum { content, expiry }))
+    }
+}
+
+impl Value {
+    fn add(&mut self, piece: Piece<'_>) {
+        self.digest.add(piece);
+        for element in Elements(piece.body).take_while(|_| piece.kind == Kind::Text) {
+            let room = HYPERLOGLOG_LEN_MAX + 1 - self.text.len();
+            self.text.extend(element.name.iter().take(room));
+        }
+    }
+}
+
+fn hash(value: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
+}
