@@ -31,6 +31,18 @@ const HYPERLOGLOG_LEN_MAX: usize = 32 << 10;
 pub(crate) struct Checksum {
     pub(crate) content: u64,
     pub(crate) expiry: Option<i64>,
+    /// The earliest expiry time among the hash fields that count.
+    field_expiry: Option<i64>,
+    /// Whether other servers give the same `content`, unlike for the value of an unknown module.
+    pub(crate) is_canonical: bool,
+}
+
+impl Checksum {
+    /// Returns whether the key or one of its fields expires up to `time`.
+    pub(crate) fn changes_by(&self, time: UnixMillis) -> bool {
+        let mut times = self.expiry.into_iter().chain(self.field_expiry);
+        times.any(|expiry| expiry <= time.0)
+    }
 }
 
 /// Computes the checksums of keys, one at a time.
@@ -47,6 +59,7 @@ struct Value {
     text: Vec<u8>,
     /// The hash of a value that has no pieces.
     opaque: Option<u64>,
+    is_canonical: bool,
 }
 
 impl KeyHasher {
@@ -63,6 +76,7 @@ impl KeyHasher {
             digest: Digest::exact(horizon.0),
             text: Vec::new(),
             opaque: None,
+            is_canonical: true,
         });
         if let Some(piece) = Piece::parse(payload) {
             value.add(piece);
@@ -78,6 +92,7 @@ impl KeyHasher {
             // An extension can load the same content from several versions of its encoding.
             let loaded = (self.loader).call(0, &[b"RESTORE", b"", b"0", payload, b"REPLACE"]);
             let saved = loaded.ok().and_then(|_| self.loader.payload(0, b""));
+            value.is_canonical = saved.is_some();
             value.opaque = Some(hash(saved.as_deref().unwrap_or(payload)));
             self.loader.reclaim();
         }
@@ -102,7 +117,12 @@ impl KeyHasher {
         } else {
             value.opaque.or_else(|| value.digest.finish())
         };
-        Ok(content.map(|content| Checksum { content, expiry }))
+        Ok(content.map(|content| Checksum {
+            content,
+            expiry,
+            field_expiry: value.digest.first_expiry.map(u64::cast_signed),
+            is_canonical: value.is_canonical,
+        }))
     }
 }
 

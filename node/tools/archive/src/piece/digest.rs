@@ -23,6 +23,8 @@ pub struct Digest {
     /// The checksum and the length of a string.
     text: Option<(Crc64, usize)>,
     list_len: u64,
+    /// The earliest expiry time among the hash fields of an exact digest.
+    pub(crate) first_expiry: Option<u64>,
     /// The sums of the elements' hashes, by the second in which the elements expire.
     sums: BTreeMap<u64, u64>,
 }
@@ -37,6 +39,7 @@ impl Digest {
             is_exact: false,
             text: None,
             list_len: 0,
+            first_expiry: None,
             sums: BTreeMap::new(),
         }
     }
@@ -85,6 +88,9 @@ impl Digest {
                             continue;
                         }
                         expiry.hash(&mut hasher);
+                        if expiry > 0 && self.first_expiry.is_none_or(|first| expiry < first) {
+                            self.first_expiry = Some(expiry);
+                        }
                     } else if (1..self.began + HORIZON_MS).contains(&expiry) {
                         second = expiry.max(self.began) / 1000;
                     }

@@ -10,6 +10,8 @@ use crate::io::Io;
 use crate::piece::Piece;
 use crate::writer::{Entry, Source};
 
+const WRITING: &str = "Writing keys";
+
 /// The keys in a spool of `RESTORE` records.
 pub(crate) struct Spooled {
     io: Io,
@@ -17,6 +19,7 @@ pub(crate) struct Spooled {
     chunk: usize,
     read: u64,
     total: u64,
+    stage: &'static str,
 }
 
 impl Spooled {
@@ -28,6 +31,7 @@ impl Spooled {
             chunk: 0,
             read: 0,
             total,
+            stage: WRITING,
         }
     }
 
@@ -53,7 +57,7 @@ impl Spooled {
 
 impl Source for Spooled {
     async fn next(&mut self) -> Result<Option<Vec<Entry>>> {
-        (self.io).progress("Writing keys", self.read.min(self.total), self.total);
+        (self.io).progress(self.stage, self.read.min(self.total), self.total);
         if self.chunk == self.spool.chunks() {
             return Ok(None);
         }
@@ -68,5 +72,11 @@ impl Source for Spooled {
 
     fn rewind(&mut self) {
         (self.chunk, self.read) = (0, 0);
+        self.stage = WRITING;
+    }
+
+    fn reread(&mut self) {
+        self.rewind();
+        self.stage = "Verifying keys";
     }
 }

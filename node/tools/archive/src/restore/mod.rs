@@ -28,6 +28,7 @@ pub(crate) async fn run(io: Io, config: RestoreConfig) -> Result<()> {
     // Detect a wrong address before the long evaluation.
     let mut writer = Writer::new(&io, WriteConfig::new(config.node.clone()));
     writer.config_mut().piece_len = config.piece_len;
+    writer.config_mut().extensions = config.extensions.clone();
     if writer.retry(async |it| Ok(it.has_standby())).await? {
         return Err(Error::Unsuitable(
             "The target is a standby. Promote it first, or choose another target".into(),

@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use shoal_rdb::{ValueType, dump};
-use shoal_resp::write_command;
+use shoal_resp::{Args, Decoder, Frame, Limits, write_command};
 use shoal_slots::{DatabaseSet, Slot, UnixMillis};
 
 use super::Entry;
@@ -115,6 +115,21 @@ impl Command {
         match self.body {
             Body::Encoded(count, _) => count,
             Body::Restore { .. } => 1,
+        }
+    }
+
+    /// Passes each command of the request to `visit`. Only the name of a `RESTORE` is passed.
+    pub(super) fn for_each_request(&self, mut visit: impl FnMut(Args<'_>)) {
+        let Body::Encoded(_, bytes) = &self.body else {
+            return visit(Args::from_slices(&[b"RESTORE"]));
+        };
+        let mut input = BytesMut::from(&bytes[..]);
+        let mut decoder = Decoder::new(Limits::default());
+        while let Ok(Some(frame)) = decoder.decode(&mut input) {
+            let words = frame.as_items().unwrap_or_default().iter();
+            visit(Args::from_slices(&Vec::from_iter(
+                words.filter_map(Frame::as_bytes),
+            )));
         }
     }
 

@@ -1,13 +1,13 @@
-//! Detects that a client has flushed copied keys.
+//! Detects the flushes and the writes of other clients, from the target's statistics.
 //!
-//! A missing key alone proves no loss, because the target's clients may use and delete it. A flush
-//! alone proves none either, because it may concern another database.
+//! A flush alone proves no loss, because it may concern another database.
 
+use shoal_commands::{Catalog, CommandFlags};
 use shoal_observer::Info;
 use shoal_resp::Frame;
 
-use super::{Command, Source, Writer};
-use crate::error::{Error, Result};
+use super::{Command, Writer};
+use crate::error::Result;
 
 /// The commands that empty or replace a database, and the one that erases their statistics.
 const WATCHED: [&str; 4] = [
@@ -16,8 +16,6 @@ const WATCHED: [&str; 4] = [
     "cmdstat_swapdb",
     "cmdstat_config|resetstat",
 ];
-/// The remaining TTL below which a missing key counts as expired, because clocks differ.
-const EXPIRY_MARGIN_MS: i64 = 2000;
 
 /// The statistics of all primaries that show a flush.
 #[derive(Debug, Default)]
@@ -26,6 +24,8 @@ pub struct Flushes {
     lines: Vec<Option<String>>,
     /// The number of `INFO` commands. Two resets can have the same line, but this number restarts.
     queries: u64,
+    /// The number of successful commands that may have changed a key.
+    pub(super) writes: u64,
 }
 
 impl Flushes {
@@ -40,42 +40,52 @@ impl Writer {
     /// Reads the statistics, for a comparison with later ones.
     pub async fn flushes(&mut self) -> Result<Flushes> {
         let mut found = Flushes::default();
+        let catalog = Catalog::default();
         for (_, reply) in self.broadcast(&[b"INFO", b"commandstats"]).await? {
             let info = Info::from(&reply);
             (found.lines).extend(WATCHED.map(|name| info.get(name).map(String::from)));
             let line = info.get("cmdstat_info");
             let calls = line.and_then(|it| Info::subfield(it, "calls")?.parse().ok());
             found.queries = found.queries.saturating_add(calls.unwrap_or(0));
+            for (field, line) in info.fields() {
+                if (field.strip_prefix("cmdstat_")).is_some_and(|name| may_write(&catalog, name)) {
+                    let count = |name| Info::subfield(line, name)?.parse::<u64>().ok();
+                    let [calls, failed] =
+                        ["calls", "failed_calls"].map(|name| count(name).unwrap_or(0));
+                    found.writes = found.writes.saturating_add(calls.saturating_sub(failed));
+                }
+            }
         }
         Ok(found)
     }
 
-    /// Fails if a flush may have occurred since `before`, and a key of `source` is missing.
-    pub(super) async fn check_flushes(
-        &mut self,
-        before: &Flushes,
-        source: &mut impl Source,
-    ) -> Result<()> {
-        if !self.flushes().await?.may_have_occurred_since(before) {
-            return Ok(());
-        }
-        source.rewind();
-        while let Some(entries) = source.next().await? {
-            let commands = entries
-                .iter()
-                .map(|it| Command::new(it.database, &it.key, &[b"EXISTS", &it.key[..]]));
-            let replies = self.query(&Vec::from_iter(commands)).await?;
-            let soon = self.io.unix().0 + EXPIRY_MARGIN_MS;
-            for (entry, reply) in entries.iter().zip(replies) {
-                if reply != Frame::Integer(1) && entry.expires.is_none_or(|at| at > soon) {
-                    return Err(Error::Unsuitable(
-                        "Copied keys are missing after a client has flushed or swapped a database of \
-                         the target, or reset its statistics. Run the command again"
-                            .into(),
-                    ));
-                }
+    /// Returns `false` if the target has executed exactly the writes of the current copy. Missing
+    /// statistics, a reset and a repeated command all make the numbers differ too.
+    pub(super) fn has_other_writers(&self, now: &Flushes) -> bool {
+        self.expected_writes != Some(now.writes)
+    }
+
+    /// Adds the successful writes among `commands` to the number that the target should report.
+    pub(super) fn count_writes(&mut self, commands: &[Command], replies: &[Frame]) {
+        let Some(total) = &mut self.expected_writes else {
+            return;
+        };
+        let catalog = Catalog::default();
+        for (command, reply) in commands.iter().zip(replies) {
+            if reply.as_error().is_none() {
+                command.for_each_request(|args| {
+                    let flags = catalog.find(args).map(|found| found.flags);
+                    let is_write = flags.is_some_and(|flags| flags.contains(CommandFlags::WRITE));
+                    *total = total.saturating_add(is_write.into());
+                });
             }
         }
-        Ok(())
     }
+}
+
+/// Returns whether the command with the full `name` may change a key, as any unknown one may.
+fn may_write(catalog: &Catalog, name: &str) -> bool {
+    let command = catalog.find_by_full_name(name.as_bytes());
+    !name.starts_with("function|")
+        && command.is_none_or(|command| command.flags.contains(CommandFlags::WRITE))
 }

@@ -2,9 +2,11 @@
 
 use bytes::Bytes;
 
+use super::proof::Written;
 use super::{Boxed, Command, Conflict, Entry, Writer};
 use crate::error::{Error, Result};
 use crate::event::Event;
+use crate::piece::Piece;
 
 /// The length at which the name of a key is cut off in a message.
 const NAME_LEN_MAX: usize = 100;
@@ -24,13 +26,18 @@ pub enum Outcome {
     Pending,
 }
 
-/// Keys that can be read more than once.
+/// Keys that can be read more than once, in the same order. The pieces of a value are consecutive.
 pub trait Source {
     /// Returns the keys for one pipeline, or `None` at the end.
     fn next(&mut self) -> impl Future<Output = Result<Option<Vec<Entry>>>>;
 
     /// Returns to the first key.
     fn rewind(&mut self);
+
+    /// Like [`Self::rewind`], for a pass that only compares the keys.
+    fn reread(&mut self) {
+        self.rewind();
+    }
 }
 
 /// The result of [`Writer::copy`].
@@ -99,9 +106,9 @@ impl Writer {
         self.config.relative_ttls && self.watch.has_other_clock
     }
 
-    /// Writes all keys of `source` and the function `libraries`, and confirms them. Starts over
-    /// whenever the target may have lost writes. If the target rejects keys, writes the others, and
-    /// then fails.
+    /// Writes all keys of `source` and the function `libraries`, confirms them, and reads the keys
+    /// back. Starts over whenever the target may have lost writes. If the target rejects keys, writes
+    /// the others, and then fails.
     pub async fn copy(
         &mut self,
         source: &mut impl Source,
@@ -110,10 +117,19 @@ impl Writer {
     ) -> Result<Copied> {
         self.sweep().await?;
         let (mut written, mut reached) = (0, 0);
+        let mut own_keys = Written::default();
+        self.expected_writes = None;
         loop {
             let mut pass = Copied::default();
             let result = self
-                .copy_once(source, libraries, replace, reached, &mut pass)
+                .copy_once(
+                    source,
+                    libraries,
+                    replace,
+                    reached,
+                    &mut pass,
+                    &mut own_keys,
+                )
                 .await;
             if let Err(error) = &result {
                 self.give_up(error).await;
@@ -125,6 +141,7 @@ impl Writer {
                 let total = pass.written + pass.kept;
                 let written = total.min(written);
                 let kept = total - written;
+                self.expected_writes = None;
                 return result.map(|()| Copied { written, kept });
             };
             self.io.notice(format!("{error}. Writing all keys again"));
@@ -140,11 +157,18 @@ impl Writer {
         replace: bool,
         reached: u64,
         copied: &mut Copied,
+        own_keys: &mut Written,
     ) -> Result<()> {
         let (mut first_rejected, mut rejected) = (None, 0u64);
         let flushes = self.flushes().await?;
+        self.expected_writes.get_or_insert(flushes.writes);
+        let mut number = 0;
         while let Some(entries) = source.next().await? {
             for (entry, outcome) in entries.iter().zip(self.put(&entries, replace).await?) {
+                if outcome == Outcome::Written {
+                    own_keys.insert(number);
+                }
+                number += usize::from(Piece::ends_key(&entry.payload));
                 copied.written += u64::from(outcome == Outcome::Written);
                 copied.kept += u64::from(outcome == Outcome::Kept);
                 if outcome == Outcome::Kept && copied.written + copied.kept > reached {
@@ -152,7 +176,7 @@ impl Writer {
                     self.io.emit(Event::Kept { database, key });
                 }
                 if let Outcome::Rejected(why) = outcome {
-                    let name = entry.key[..entry.key.len().min(NAME_LEN_MAX)].escape_ascii();
+                    let name = printable(&entry.key);
                     first_rejected.get_or_insert_with(|| format!("{why} (for the key '{name}')"));
                     rejected += 1;
                 }
@@ -170,7 +194,14 @@ impl Writer {
             let text = format!("{first}. Rejected keys: {rejected}");
             return Err(Error::Refused(self.config.node.clone(), text));
         }
-        self.check_flushes(&flushes, source).await?;
+        self.prove(source, own_keys, &flushes).await?;
         loaded.complete()
     }
+}
+
+/// Returns the name of a key for a message.
+pub(super) fn printable(key: &[u8]) -> String {
+    key[..key.len().min(NAME_LEN_MAX)]
+        .escape_ascii()
+        .to_string()
 }

@@ -7,8 +7,8 @@
 //! | `room` | Refuses data that cannot fit, before the first write |
 //! | `refusal` | Decides which failed commands are sent again |
 //! | `watch` | Detects evictions, and changes of the primaries that may have lost writes |
-//! | `flushes` | Detects that a client has flushed copied keys |
 //! | `replicas` | Waits until the replicas have the writes |
+//! | `proof` | Reads the keys back, and fails for a difference that no client explains |
 //!
 //! The module is designed for Shoal's own tools and simulator. Like every released item, it stays
 //! compatible in later releases.
@@ -21,6 +21,7 @@ mod functions;
 mod joiner;
 mod keys;
 mod pipeline;
+mod proof;
 mod refusal;
 mod replicas;
 mod report;
@@ -32,6 +33,7 @@ mod watch;
 use core::fmt;
 use core::time::Duration;
 
+use shoal_keyspace::Extensions;
 use shoal_resp::{Frame, write_command};
 use shoal_slots::{Address, Instant, NodeId};
 
@@ -76,6 +78,8 @@ pub struct WriteConfig {
     pub relative_ttls: bool,
     /// The size in bytes above which a whole value is written in pieces. Default: 1 MB.
     pub piece_len: usize,
+    /// The extensions whose values [`Writer::copy`] can compare. Default: none.
+    pub extensions: Extensions,
 }
 
 impl WriteConfig {
@@ -87,6 +91,7 @@ impl WriteConfig {
             timeout: RETRY_TIMEOUT,
             relative_ttls: false,
             piece_len: PIECE_LEN,
+            extensions: Extensions::default(),
         }
     }
 }
@@ -107,6 +112,8 @@ pub struct Writer {
     watch_at: Instant,
     /// The last fallback version of `DUMP` payloads that the target has accepted.
     version: Option<u16>,
+    /// During a copy, the number of writes that the target reports if it has no other writers.
+    expected_writes: Option<u64>,
 }
 
 impl Writer {
@@ -121,6 +128,7 @@ impl Writer {
             watch: Watch::default(),
             watch_at: io.now(),
             version: None,
+            expected_writes: None,
         }
     }
 

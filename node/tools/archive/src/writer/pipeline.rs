@@ -79,16 +79,20 @@ impl Writer {
     /// # Errors
     /// Returns [`Error::Lost`] if an outcome is unknown. The next [`Self::check`] does so too.
     pub async fn execute(&mut self, commands: &[Command]) -> Result<Vec<Frame>> {
-        self.send_boxed(commands, false).await
+        let replies = self.send_boxed(commands, false).await?;
+        self.count_writes(commands, &replies);
+        Ok(replies)
     }
 
     /// Like [`Self::execute`], for commands that may be repeated and reordered.
     pub async fn query(&mut self, commands: &[Command]) -> Result<Vec<Frame>> {
-        self.send_boxed(commands, true).await
+        let replies = self.send_boxed(commands, true).await?;
+        self.count_writes(commands, &replies);
+        Ok(replies)
     }
 
     #[inline(never)]
-    fn send_boxed<'a>(
+    pub(super) fn send_boxed<'a>(
         &'a mut self,
         commands: &'a [Command],
         is_repeatable: bool,

@@ -18,6 +18,8 @@ pub(super) struct Report {
     time: i64,
     /// Whether that time is outside the period of the query.
     pub(super) has_other_clock: bool,
+    /// The most milliseconds by which that time may be ahead of the writer's.
+    pub(super) clock_lead: i64,
     /// The lowest configured limit on the memory, in bytes.
     pub(super) memory_limit: Option<u64>,
     pub(super) replicas: Vec<Replica>,
@@ -44,6 +46,7 @@ impl Report {
             evicted: evicted_keys(&field),
             time: (number("server_time_usec") / 1000) as i64,
             has_other_clock: false,
+            clock_lead: 0,
             memory_limit: limits.into_iter().filter(|it| *it > 0).min(),
             replicas: replicas.filter_map(Replica::parse).collect(),
         })
@@ -105,6 +108,7 @@ impl Target {
         let period = asked - SKEW_MAX..=self.io().unix().0 + SKEW_MAX;
         for report in &mut reports {
             report.has_other_clock = !period.contains(&report.time);
+            report.clock_lead = report.time.saturating_sub(asked);
         }
         reports.sort_by(|one, other| one.identity.cmp(&other.identity));
         reports.dedup_by(|one, other| one.identity == other.identity);

@@ -11,7 +11,7 @@ use crate::standby::{following, inspect, promote};
 use crate::support::*;
 
 /// The name of a key, the commands that create it, and one that changes it slightly.
-const DIFFERENCES: &[(&str, &str, &str)] = &[
+pub(crate) const DIFFERENCES: &[(&str, &str, &str)] = &[
     ("extra", "DEL extra", "SET extra 1"),
     ("missing", "SET missing 1", "DEL missing"),
     ("empty", "SET empty \"\"", "DEL empty"),

@@ -14,6 +14,7 @@ mod latest;
 mod losses;
 mod outages;
 mod pieces;
+mod proofs;
 mod rebuilds;
 mod restore;
 mod standby;

@@ -11,7 +11,7 @@ const PIECE_LEN: usize = 200;
 const LATER: u64 = 4_000_000_000_000;
 
 /// Writes a key of each type. The stream has pending IDs whose entries are deleted.
-fn fill(world: &mut World) {
+pub(crate) fn fill(world: &mut World) {
     for n in 1..=60 {
         let time = LATER + n;
         call(

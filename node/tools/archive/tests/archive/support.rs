@@ -178,6 +178,8 @@ pub(crate) struct Rig {
     pub(crate) writers: Vec<ArchiveProcess>,
     /// The number of slots and the time in each report of stale slots of the last restore.
     pub(crate) stale: Vec<(usize, UnixMillis)>,
+    /// The difference of the clocks of further writers, in milliseconds.
+    pub(crate) clock_offset: i64,
     seed: u64,
 }
 
@@ -192,6 +194,7 @@ impl Rig {
             archivers: Vec::new(),
             writers: Vec::new(),
             stale: Vec::new(),
+            clock_offset: 0,
             seed: 0,
         }
     }
@@ -220,8 +223,9 @@ impl Rig {
 
     pub(crate) fn spawn(&mut self, task: impl FnOnce(u64) -> Task) -> &mut ArchiveProcess {
         self.seed += 1;
-        self.writers
-            .push(ArchiveProcess::new(task(self.seed), self.seed));
+        let mut process = ArchiveProcess::new(task(self.seed), self.seed);
+        process.clock_offset = self.clock_offset;
+        self.writers.push(process);
         self.writers.last_mut().unwrap()
     }
 

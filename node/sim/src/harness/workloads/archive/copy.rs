@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use shoal_archive::piece::STAGING_PREFIX;
-use shoal_archive::{Error, MemoryStore, Task};
+use shoal_archive::{Error, Event, MemoryStore, Task};
 use shoal_simnet::HostId;
 use shoal_simworld::{Draw, Keys, SimError, difference};
 
@@ -77,6 +77,10 @@ pub(super) fn run(
     })?;
     for event in &process.events {
         cluster.note(HostId(0), format_args!("> copy: {event:?}"));
+        // The target has no other clients, so no difference has an excuse.
+        let has_changed =
+            matches!(event, Event::Notice(text) if text.contains("keys have changed"));
+        ensure!(!has_changed, "a copy has read back other values: {event:?}");
     }
     process.kill(&mut target.world, store);
     target.world.resume_replication(replica)?;
