@@ -15,6 +15,7 @@ const COVERED: &[&str] = &[
     "archive: archiver superseded",
     "archive: follower crashes",
     "archive: promotion checked",
+    "archive: replay compared with a snapshot",
     "archive: restore after a conversion",
     "archive: restore before a conversion",
     "archive: restored keys",

@@ -28,6 +28,7 @@ pub mod piece;
 mod probe;
 mod reader;
 mod receipt;
+mod renewals;
 mod replay;
 mod replica;
 mod restore;

@@ -45,8 +45,9 @@ impl Task {
         Self::new(0, listing::run)
     }
 
-    /// Creates a task that reads every kept object, and replays the newest state. It reports a notice
-    /// for each fault, and [`Event::Plan`] if the replay succeeds. It fails if there is any fault.
+    /// Creates a task that reads every kept object, compares each later snapshot with the replay up
+    /// to it, and replays the newest state. It reports a notice for each fault, and [`Event::Plan`] if
+    /// the last replay succeeds. It fails if there is any fault.
     #[must_use]
     pub fn verify(extensions: Extensions) -> Self {
         Self::new(0, |io| verify::run(io, extensions))

@@ -1,4 +1,5 @@
-//! Reads every kept object of an archive, and replays its newest state, without a cluster.
+//! Reads every kept object of an archive, compares its replay with its later snapshots, and replays
+//! its newest state, without a cluster.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -13,6 +14,7 @@ use crate::error::{Error, Result};
 use crate::event::Event;
 use crate::format::{Index, Records, Series, index_name, open};
 use crate::io::{Io, Job};
+use crate::renewals::Renewals;
 use crate::restore::{Evaluator, RestoreConfig};
 use crate::store::Store;
 
@@ -29,24 +31,26 @@ pub(crate) async fn run(io: Io, extensions: Extensions) -> Result<()> {
         first: head.first,
         seen: BTreeSet::new(),
         reads: VecDeque::new(),
+        renewals: Renewals::default(),
         faults: Vec::new(),
     };
     verifier.read_all(&head, newest).await?;
-    let replayed = replay_newest(&io, &archive, extensions).await;
+    // An evaluation connects to no node.
+    let mut config = RestoreConfig::new(Address::new("", 0));
+    config.extensions = extensions;
+    verifier.compare_renewals(&config).await?;
+    let replayed = replay_newest(&io, &archive, &config).await;
     verifier.faults.into_iter().next().map_or(replayed, Err)
 }
 
-async fn replay_newest(io: &Io, archive: &Archive, extensions: Extensions) -> Result<()> {
+async fn replay_newest(io: &Io, archive: &Archive, config: &RestoreConfig) -> Result<()> {
     let (head, newest) = archive.readable_head().await?;
     if newest > head.number {
         return Err(archive.loss_of(newest).await);
     }
     let cut = &head.latest;
     let time = cut.time().ok_or(Error::Gap(cut.missing()))?;
-    // An evaluation connects to no node.
-    let mut config = RestoreConfig::new(Address::new("", 0));
-    config.extensions = extensions;
-    let mut evaluator = Evaluator::new(io, archive, &config, time);
+    let mut evaluator = Evaluator::new(io, archive, config, time);
     for part in &cut.parts {
         evaluator.add_part(part).await?;
     }
@@ -64,6 +68,7 @@ struct Verifier<'a> {
     /// The IDs of the snapshots and libraries so far, to which many indexes refer.
     seen: BTreeSet<u64>,
     reads: VecDeque<Read>,
+    renewals: Renewals,
     faults: Vec<Error>,
 }
 
@@ -100,7 +105,30 @@ impl Verifier<'_> {
         self.drain(0).await
     }
 
+    async fn compare_renewals(&mut self, config: &RestoreConfig) -> Result<()> {
+        let mut equal = 0;
+        for renewal in core::mem::take(&mut self.renewals.found) {
+            let start = renewal.previous.keys.index;
+            if start < self.first || self.faults.len() >= FAULTS_MAX {
+                continue;
+            }
+            match renewal.compare(self.io, self.archive, config).await {
+                Ok(()) => equal += 1,
+                Err(error) => {
+                    Store::clear_scratch(self.io).await?;
+                    self.report(start, error).await?;
+                }
+            }
+        }
+        if equal > 0 {
+            let text = "Snapshots that equal the replay of the earlier writes";
+            self.io.notice(format!("{text}: {equal}"));
+        }
+        Ok(())
+    }
+
     async fn read_segments(&mut self, index: &Index) -> Result<()> {
+        self.renewals.add(index);
         let of_points = index.points.iter().map(|it| (it.snapshot, it.libraries));
         let of_tracks = index.tracks.iter().map(|it| (it.snapshot, it.libraries));
         for (snapshot, libraries) in of_points.chain(of_tracks) {

@@ -6,8 +6,9 @@ use shoal_archive::{
     Action, Error, Event, Extensions, Instant, Now, Request, Response, Task, UnixMillis,
 };
 use shoal_resp::Frame;
-use shoal_sim::HostId;
+use shoal_sim::{HostId, Slot};
 
+use crate::comparisons::DIFFERENCES;
 use crate::support::*;
 
 fn verify(rig: &mut Rig) -> Result<(), Error> {
@@ -81,6 +82,56 @@ fn verify_names_any_single_missing_truncated_or_altered_object() {
             assert_eq!(verify(&mut rig), Err(Error::Missing(name.clone())));
         }
         rig.store.objects.insert(name, data);
+    }
+}
+
+/// Waits until the archive has a new snapshot of each shard.
+fn renew(rig: &mut Rig) {
+    rig.archivers[0].task.request_snapshots();
+    rig.run(8000);
+    rig.checkpoint();
+}
+
+#[test]
+fn verify_finds_any_difference_between_the_replay_and_the_next_snapshot() {
+    for (key, create, change) in DIFFERENCES {
+        let mut rig = Rig::new(start(1, 1, ""), start(1, 1, ""));
+        call(&mut rig.source, create);
+        renew(&mut rig);
+        assert_eq!(verify(&mut rig), Ok(()), "{create}");
+        // This change is not replicated.
+        let words = Vec::from_iter(change.split(' '));
+        rig.source.corrupt_memory(FIRST, &words);
+        renew(&mut rig);
+        let error = verify(&mut rig).expect_err(change).to_string();
+        let slot = Slot::of_key(key.as_bytes());
+        assert!(error.contains(&format!("slot {slot} then")), "{error}");
+    }
+}
+
+#[test]
+fn verify_finds_no_difference_in_expired_data_or_in_writes_during_a_snapshot() {
+    for shards in [0, 2] {
+        let mut rig = Rig::new(
+            start(shards.max(1).into(), shards, "enable-debug-command yes\n"),
+            start(1, 1, ""),
+        );
+        for host in rig.source.hosts() {
+            on(&mut rig.source, host, "DEBUG SET-ACTIVE-EXPIRE 0");
+        }
+        rig.archivers[0].task.request_snapshots();
+        for round in 0..100 {
+            let writes =
+                format!("INCR b; SET {{b}}{round} 1 PX 50; HSETEX {{b}}h PX 50 FIELDS 1 {round} 1");
+            call(&mut rig.source, &writes);
+            rig.run(100);
+        }
+        rig.checkpoint();
+        rig.spawn(|_| Task::verify(Extensions::default()));
+        rig.run_until(|rig| rig.writers[0].result.is_some());
+        let count = format!("earlier writes: {}", shards.max(1));
+        assert!(has_notice(&rig.writers[0], &count));
+        rig.join().unwrap();
     }
 }
 

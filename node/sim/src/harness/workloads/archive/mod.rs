@@ -180,6 +180,23 @@ impl Archived {
         Ok((target, listing))
     }
 
+    /// Verifies the archive, which compares each later snapshot with the replay up to it.
+    fn check_archive(
+        &mut self,
+        cluster: &mut Cluster,
+        target: &mut Target,
+    ) -> Result<(), SimError> {
+        let mut verify = ArchiveProcess::new(Task::verify(self.config.extensions.clone()), 0);
+        let result = target.finish(&mut verify, &mut self.store, |_, _, _| Ok(()))?;
+        ensure!(result.is_ok(), "the archive has a fault: {result:?}");
+        let is_equal =
+            |event: &Event| matches!(event, Event::Notice(text) if text.contains("equal"));
+        if verify.events.iter().any(is_equal) {
+            cluster.count("archive: replay compared with a snapshot");
+        }
+        Ok(())
+    }
+
     /// Restores `time` into the emptied target. Only a time that is not listed may be refused.
     fn check_restore(
         &mut self,
@@ -347,6 +364,7 @@ impl Workload for Archived {
         self.ended = UnixMillis(end.0 + 1000);
 
         let (mut target, listing) = self.prepare_restores(cluster)?;
+        self.check_archive(cluster, &mut target)?;
         // The edges of the periods are next to faults, and to pruned objects.
         let edges = Vec::from_iter(
             listing
