@@ -26,6 +26,9 @@ pub struct ArchiveProcess {
     pub has_faults: bool,
     /// Whether every store request fails.
     pub is_store_down: bool,
+    /// The objects whose reads the store refuses permanently.
+    #[doc(hidden)]
+    pub unreadable: Vec<String>,
     /// The least time that a store request takes.
     pub store_delay: Duration,
     /// The offset of the process's wall clock, in milliseconds.
@@ -62,6 +65,7 @@ impl ArchiveProcess {
             result: None,
             has_faults: false,
             is_store_down: false,
+            unreadable: Vec::new(),
             store_delay: Duration::ZERO,
             clock_offset: 0,
             writes_left: None,
@@ -268,6 +272,11 @@ impl ArchiveProcess {
     fn answer(&mut self, now: Instant, store: &mut MemoryStore) -> bool {
         let before = self.requests.len();
         for (_, id, request) in self.requests.extract_if(.., |it| it.0 <= now) {
+            if matches!(&request, Request::Get { name } if self.unreadable.contains(name)) {
+                let error = StoreError::Permanent("input/output error".into());
+                self.task.handle_response(id, Err(error));
+                continue;
+            }
             let [loses_request, loses_response] =
                 [(); 2].map(|()| self.has_faults && self.draw.one_in(30));
             let response = (!loses_request && !self.is_store_down).then(|| store.execute(request));

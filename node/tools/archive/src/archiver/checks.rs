@@ -26,6 +26,8 @@ pub(super) struct Checks {
     reread_at: Option<Instant>,
     /// The number of checks so far, which selects the next track.
     count: usize,
+    /// Whether an object could not be read, until the archiver has reacted.
+    pub(super) has_failed: bool,
 }
 
 impl Checks {
@@ -37,6 +39,7 @@ impl Checks {
             reread: Job::Idle,
             reread_at: None,
             count: 0,
+            has_failed: false,
         }
     }
 
@@ -71,11 +74,19 @@ impl Checks {
             self.job = start(Store::retrying_forever(io), tracks, depth);
         }
         let mut breaks = self.job.poll().transpose()?.unwrap_or_default();
-        match self.reread.poll() {
-            Some(Ok(found)) => breaks.extend(found),
-            // One unreadable object must not end all later checks.
-            Some(Err(error)) => io.notice(format!("Cannot reread the archive. {error}")),
-            None => {}
+        if let Some(result) = self.reread.poll() {
+            // The other check would retry an unreadable object forever.
+            self.job = Job::Idle;
+            match result {
+                Ok(found) => breaks.extend(found),
+                // The cause may be an outage, which is no reason to withdraw restorable times.
+                Err(error) => {
+                    io.notice(format!(
+                        "Cannot reread the archive, so new snapshots follow. {error}"
+                    ));
+                    self.has_failed = true;
+                }
+            }
         }
         // The same cause has probably broken other chains.
         if !breaks.is_empty() {

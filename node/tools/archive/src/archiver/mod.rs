@@ -457,10 +457,13 @@ impl Archiver {
         }));
     }
 
-    /// Finds the tracks that need a snapshot, because of a lost object or the operator's request.
+    /// Finds the tracks that need a snapshot, for a lost or unreadable object or on request.
     fn check_chains(&mut self) -> Result<()> {
-        if core::mem::take(&mut self.io.mailbox().wants_snapshots) {
+        let is_requested = core::mem::take(&mut self.io.mailbox().wants_snapshots);
+        if is_requested {
             self.io.notice("Taking new snapshots, as requested".into());
+        }
+        if core::mem::take(&mut self.checks.has_failed) || is_requested {
             for writer in self.tracks.values_mut() {
                 writer.wanted_from = self.uploads.index + 1;
             }

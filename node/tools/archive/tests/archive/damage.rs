@@ -213,6 +213,21 @@ fn running_archiver_rereads_and_repairs_a_damaged_segment() {
 }
 
 #[test]
+fn running_archiver_replaces_a_chain_with_an_unreadable_segment() {
+    let mut rig = Rig::idle(start(1, 1, ""), start(1, 1, ""));
+    rig.config.snapshot_interval = Duration::from_secs(100);
+    call(&mut rig.source, "INCR b");
+    rig.start_archiver();
+    rig.checkpoint();
+    let name = rig.segments().remove(0);
+    rig.archivers[0].unreadable.push(name.clone());
+    rig.run(60_000);
+    assert!(has_notice(&rig.archivers[0], "Cannot reread"));
+    rig.store.objects.remove(&name);
+    rig.assert_restores_the_present();
+}
+
+#[test]
 fn damaged_head_affects_neither_earlier_times_nor_the_next_archiver() {
     let mut rig = archived();
     rig.kill_archiver();
