@@ -1,7 +1,7 @@
 //! The driver of `shoal-archive` tasks.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_archive::{
     Action, Address, ConnectionId, Error, Event, MemoryStore, Request, RequestId, StoreError, Task,
@@ -20,6 +20,9 @@ pub struct ArchiveProcess {
     pub task: Task,
     /// The events so far, apart from progress reports.
     pub events: Vec<Event>,
+    /// The stages whose progress the task has reported.
+    #[doc(hidden)]
+    pub stages: BTreeSet<&'static str>,
     /// The result, once the task has ended.
     pub result: Option<Result<(), Error>>,
     /// Whether store requests are delayed, reordered and fail, and writes to nodes are split.
@@ -62,6 +65,7 @@ impl ArchiveProcess {
         Self {
             task,
             events: Vec::new(),
+            stages: BTreeSet::new(),
             result: None,
             has_faults: false,
             is_store_down: false,
@@ -219,7 +223,7 @@ impl ArchiveProcess {
                 Action::Scratch(id, request) => self
                     .task
                     .handle_response(id, Ok(self.scratch.execute(request))),
-                Action::Event(Event::Progress { .. }) => {}
+                Action::Event(Event::Progress { stage, .. }) => _ = self.stages.insert(stage),
                 Action::Event(event) => self.events.push(event),
                 Action::Wait(time) => break self.wake_at = time,
                 Action::Finished(result) => break self.result = Some(result),

@@ -12,7 +12,6 @@ use super::refusal;
 use crate::command::{highest_db, is, number, rewrite_idempotent_add};
 use crate::error::{Error, Result};
 use crate::format::{Record, encode};
-use crate::piece::{Piece, staging_name};
 use crate::target::Target;
 use crate::writer::Command;
 
@@ -143,11 +142,6 @@ impl Batch {
         let mut add = |args: Args<'_>| transaction.add_args(db, args);
         if let Some(commands) = owned.and_then(|it| rewrite_idempotent_add(&it)) {
             commands.iter().for_each(|it| add(Args::from_bytes(it)));
-        } else if offset == 0
-            && let Some(piece) = Piece::parse(record.arg(3))
-        {
-            let (key, expiry) = (record.arg(1), number(args, 2).filter(|it| *it != 0));
-            piece.commands(&staging_name(0, key), key, expiry, &mut add);
         } else if offset == 0 {
             let [name, key, expiry, payload] = [0, 1, 2, 3].map(|it| record.arg(it));
             add(Args::from_slices(&[

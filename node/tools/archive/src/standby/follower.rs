@@ -3,24 +3,27 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use bytes::Bytes;
 use shoal_commands::{Catalog, CommandFlags};
+use shoal_resp::Frame;
 use shoal_slots::{SLOT_COUNT, Slot, SlotSet, UnixMillis};
 
 use super::batch::Batch;
 use super::marker::{self, Inventory, Marker};
 use super::note::Note;
 use super::rebuild::{Goal, Rebuild};
-use super::{Standby, is_denial, layout, memory, round_trip};
-use crate::command::{Effect, replay_error, spans_slots};
+use super::{Standby, layout, memory, refusal, round_trip};
+use crate::checksum::Server;
+use crate::command::{Effect, number, replay_error, spans_slots};
 use crate::error::{Error, Result};
 use crate::format::{Index, Part, Point, Record, Series};
 use crate::loss::{Search, StandbyCopy, Verdict};
 use crate::mark::{FIRST_SLOT, slot_of};
-use crate::piece::{PIECE_LEN, Piece, split};
+use crate::piece::{Piece, staging_name};
 use crate::replay::{Place, Replay};
 use crate::store::Store;
 use crate::target::Target;
-use crate::writer::{Conflict, Watch};
+use crate::writer::{Command, Conflict, Entry, Outcome, Watch, Writer};
 
 /// The number of batches after a connection that end with their first deletions. A node that has
 /// refused a write may need those, and refuses them too if they share its transaction.
@@ -30,6 +33,9 @@ const SHORT_BATCHES: u32 = 4;
 const MARKER_AGE_MAX: u64 = 30;
 /// The number of indexes by which a mark can be later than the write that follows it.
 const INDEX_MARGIN: u64 = 16;
+/// The writer's ID in the temporary names of a first load. It is fixed, so that a later follower
+/// replaces an unfinished value.
+const LOAD_OWNER: u64 = 0;
 
 /// The state of a standby, which is valid until the first error or change of its primaries.
 pub(super) struct Follower<'a> {
@@ -161,12 +167,7 @@ impl<'a> Follower<'a> {
         let mut applied = head.latest.time();
         for part in &head.latest.parts {
             if is_due(&part) {
-                let is_current = match self.advance_part(head, part).await {
-                    // A rebuild can write large values whole, which needs fewer rights.
-                    Err(error) if is_denial(&error) && self.is_in_snapshot(part) => false,
-                    result => result?,
-                };
-                if !is_current {
+                if !self.advance_part(head, part).await? {
                     self.rebuild(head, &[self.goal(part, self.slots_of(part))])
                         .await?;
                 }
@@ -287,11 +288,6 @@ impl<'a> Follower<'a> {
         };
         let search = round_trip::find(&self.standby.archive, head, part, &self.progress, &empty);
         Ok(self.target.keep_alive(search).await?.union(&occupied))
-    }
-
-    fn is_in_snapshot(&self, part: &Part) -> bool {
-        let mut markers = part.slots.iter().filter_map(|it| self.progress[it.index()]);
-        markers.any(|it| it.place.is_in_snapshot())
     }
 
     fn goal<'p>(&self, part: &'p Part, slots: SlotSet) -> Goal<'p> {
@@ -477,26 +473,28 @@ impl<'a> Follower<'a> {
     }
 
     /// Queues the writes to `slots` up to `point`, and commits all batches but the last. Returns
-    /// `false` at a large value that an earlier release has stored whole, since no marker can be
-    /// inside it.
+    /// `false` if only a rebuild can continue.
     async fn replay(&mut self, point: &Point, slots: &SlotSet, from: Place) -> Result<bool> {
         let mut replay = Replay::new(&self.standby.archive, point, from).await?;
         let (mut last, mut may_have_freed) = (from, false);
+        let mut writer = Writer::for_standby(&self.target).with_owner(LOAD_OWNER);
         while let Some(segment) = self.target.keep_alive(replay.next()).await? {
-            let (mut records, mut is_repeatable) = (segment.records(), true);
+            let mut records = segment.records();
             while let Some(record) = records.next()? {
                 let place = segment.place_after(record.offset);
                 if place.offset > point.mark.offset || !from.lacks(place) {
                     continue;
-                } else if place.is_in_snapshot()
-                    && self.is_due(
-                        slot_of(self.target.unsharded, record.db, record.arg(1)),
-                        place,
-                        slots,
-                    )
-                    && split(record.arg(3), PIECE_LEN).is_some()
-                {
-                    return Ok(false);
+                }
+                if place.is_in_snapshot() && writer.is_large_payload(record.arg(3)) {
+                    if !self
+                        .load_large(&mut writer, record, point, place, slots)
+                        .await?
+                    {
+                        return Ok(false);
+                    }
+                    replay.report(&self.standby.io, "Applying the archive");
+                    last = place;
+                    continue;
                 }
                 let effect = self.effect_of(record)?;
                 let is_short = self.short_batches > 0 && may_have_freed && grows(&effect);
@@ -510,16 +508,64 @@ impl<'a> Follower<'a> {
                     replay.report(&self.standby.io, "Applying the archive");
                     (self.short_batches, may_have_freed) =
                         (self.short_batches - u32::from(is_short), false);
-                } else if place.is_in_snapshot() && is_repeatable && self.batch.is_full(record.args)
-                {
-                    // Whole keys can be written twice, so the marker may stay before their segment.
+                } else if place.is_in_snapshot() && self.batch.is_full(record.args) {
+                    // Keys can be written twice, so the marker may stay before their segment.
                     let marker = self.marker(point, Place::in_snapshot(point, place.part - 1));
                     self.batch.commit(&mut self.target, marker).await?;
                 }
-                is_repeatable &= Piece::parse(record.arg(3)).is_none();
                 last = place;
                 may_have_freed |= self.queue(record, &effect, place, slots) && !grows(&effect);
             }
+        }
+        Ok(true)
+    }
+
+    /// Writes a large value of a snapshot, or its next piece. The marker stays before the value until
+    /// that is complete. Returns `false` for a value that an earlier release has left unfinished,
+    /// with a marker inside it.
+    async fn load_large(
+        &mut self,
+        writer: &mut Writer,
+        record: Record<'_>,
+        point: &Point,
+        place: Place,
+        slots: &SlotSet,
+    ) -> Result<bool> {
+        let (db, key, payload) = (record.db, record.arg(1), record.arg(3));
+        let slot = slot_of(self.target.unsharded, db, key);
+        if !self.is_due(slot, place, slots) {
+            return Ok(true);
+        } else if Piece::begins_key(payload) {
+            // A slot must be emptied and get its marker before any other write.
+            self.batch.touch(slot);
+            let marker = self.marker(point, Place::in_snapshot(point, place.part - 1));
+            self.batch.commit(&mut self.target, marker).await?;
+        } else if !writer.has_begun(db, key) {
+            // The slot's marker follows the first piece.
+            let name = Bytes::from(staging_name(LOAD_OWNER, key));
+            let exists = [Command::new(db, &name, &[b"EXISTS", &name[..]])];
+            let replies = self.target.ask(db, &exists).await?;
+            self.target.select(0).await?;
+            return match replies[0].as_error() {
+                Some(error) => Err(refusal(&self.target, slot, error)),
+                None => Ok(replies[0] == Frame::Integer(0)),
+            };
+        }
+        let entries = [Entry {
+            database: db,
+            key: Bytes::copy_from_slice(key),
+            payload: Bytes::copy_from_slice(payload),
+            expires: number(record.args, 2).filter(|time| *time != 0),
+        }];
+        self.target.ping_if_due().await?;
+        // An existing key is from an interrupted load of this snapshot, and two copies may not fit.
+        let put = async |writer: &mut Writer| writer.put(&entries, false).await;
+        if let [Outcome::Rejected(why)] = &writer.using(&mut self.target, put).await?[..] {
+            return Err(refusal(&self.target, slot, why.as_bytes()));
+        }
+        if Piece::ends_key(payload) {
+            self.target.select(0).await?;
+            self.batch.touch(slot);
         }
         Ok(true)
     }

@@ -42,7 +42,7 @@ use crate::probe;
 use crate::restore::{Evaluator, RestoreConfig, Spooled};
 use crate::store::{RETRY_TIMEOUT, Store};
 use crate::target::{Locator, Target};
-use crate::writer::{Writer, is_forbidden};
+use crate::writer::Writer;
 use fence::{Fence, become_writer};
 use follower::Follower;
 pub(crate) use marker::Marker;
@@ -499,11 +499,6 @@ async fn delete_own_keys(target: &mut Target, incomplete: &SlotSet) -> Result<Ve
     Note::DISPLACED.delete(target).await?;
     Note::COMPARED.delete(target).await?;
     Note::HALTED.delete(target).await.map(|()| newest)
-}
-
-/// Returns whether the follower may not use a command or a key.
-fn is_denial(error: &Error) -> bool {
-    matches!(error, Error::Refused(_, text) if is_forbidden(text))
 }
 
 /// Classifies the error reply to a write in `slot`.

@@ -95,9 +95,24 @@ impl Writer {
         !self.staging.names.is_empty()
     }
 
+    /// Returns whether the writer has had the first piece of a value, but not its last.
+    pub(crate) fn has_begun(&self, db: u32, key: &[u8]) -> bool {
+        self.staging.builds.contains_key(&(db, key.to_vec()))
+    }
+
+    /// Replaces the random ID in the temporary names.
+    pub(crate) const fn with_owner(mut self, owner: u64) -> Self {
+        self.staging.owner = Some(owner);
+        self
+    }
+
     /// Returns whether `entry` needs [`Self::stage`].
     pub(super) fn is_large(&self, entry: &Entry) -> bool {
-        entry.payload.len() > self.config.piece_len || Piece::parse(&entry.payload).is_some()
+        self.is_large_payload(&entry.payload)
+    }
+
+    pub(crate) fn is_large_payload(&self, payload: &[u8]) -> bool {
+        payload.len() > self.config.piece_len || Piece::parse(payload).is_some()
     }
 
     /// Writes pieces and large whole values.

@@ -1,6 +1,6 @@
 //! Values that travel in pieces.
 
-use shoal_archive::piece::RangeReader;
+use shoal_archive::piece::{RangeReader, staging_name};
 use shoal_archive::{Error, RestoreConfig, Task};
 use shoal_resp::Frame;
 use shoal_sim::{HostId, World};
@@ -194,6 +194,53 @@ fn standby_receives_every_type_in_pieces() {
     rig.start_follower();
     rig.assert_standby_catches_up();
     assert_equal(&mut rig);
+}
+
+#[test]
+fn first_load_of_a_standby_resumes_after_any_transaction_without_a_rebuild() {
+    for count in (1..90).step_by(3) {
+        let mut rig = rig(start(1, 1, STANDBY), PIECE_LEN);
+        rig.start_follower().writes_left = Some(count);
+        rig.run(1000);
+        rig.kill_writer();
+        rig.start_follower();
+        rig.assert_standby_catches_up();
+        assert_equal(&mut rig);
+        assert!(!has_rebuilt(&rig), "{count}");
+    }
+}
+
+/// Earlier releases moved the marker with each piece, and used the same temporary name.
+#[test]
+fn standby_rebuilds_if_its_marker_is_inside_an_unfinished_value() {
+    let mut rebuilds = 0;
+    for count in (1..90).step_by(6) {
+        let mut rig = rig(start(1, 1, STANDBY), PIECE_LEN);
+        rig.start_follower().writes_left = Some(count);
+        rig.run(1000);
+        rig.kill_writer();
+        let keys = on(&mut rig.target, FIRST, "KEYS *");
+        let names = keys.as_items().unwrap().iter().filter_map(Frame::as_bytes);
+        for key in names.filter(|key| !key.starts_with(b"shoal:")) {
+            let name = String::from_utf8(staging_name(0, key)).unwrap();
+            let rename = format!(
+                "CLIENT IMPORT-SOURCE ON; RENAME {} {name}",
+                key.escape_ascii()
+            );
+            on(&mut rig.target, FIRST, &rename);
+        }
+        rig.start_follower();
+        rig.run(5000);
+        if has_rebuilt(&rig) {
+            rebuilds += 1;
+            rig.assert_standby_catches_up();
+        }
+    }
+    assert!(rebuilds > 0);
+}
+
+fn has_rebuilt(rig: &Rig) -> bool {
+    rig.writers[0].stages.contains("Rebuilding")
 }
 
 #[test]

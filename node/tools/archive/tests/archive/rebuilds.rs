@@ -210,7 +210,8 @@ fn large_value_is_replaced_whole_even_if_it_cannot_exist_twice() {
 
         rig.kill_writer();
         rig.target = start(1, 1, STANDBY);
-        rig.start_follower().writes_left = Some(1);
+        // The transactions are those of the marker and of the first piece.
+        rig.start_follower().writes_left = Some(2);
         rig.run_until(|it| memory(&it.target) > 1_000_000);
         rig.kill_writer();
         assert!(!has(&rig.target, "l"));
