@@ -272,6 +272,13 @@ impl ArchiveProcess {
         has_input
     }
 
+    /// Returns the number of objects in temporary storage.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn scratch_objects(&self) -> usize {
+        self.scratch.objects.len()
+    }
+
     /// Answers the store requests that are due, and returns whether there were any.
     fn answer(&mut self, now: Instant, store: &mut MemoryStore) -> bool {
         let before = self.requests.len();

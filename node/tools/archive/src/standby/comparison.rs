@@ -126,6 +126,11 @@ impl Comparison {
         })
     }
 
+    /// Ends the comparison, and leaves its temporary objects to the task's next cleanup.
+    pub(super) fn abandon(mut self, io: &Io) {
+        io.mailbox().scratch.append(&mut self.scratch);
+    }
+
     /// Samples the next slice, and returns whether it is the last.
     async fn sample(&mut self, follower: &mut Follower<'_>, head: &Index) -> Result<bool> {
         let Standby { io, config, .. } = follower.standby;
@@ -180,7 +185,8 @@ impl Comparison {
                 .filter(|(_, sample)| sample.offset <= part.point.mark.offset);
             let evaluation = Evaluation {
                 io: standby.io.clone(),
-                archive: standby.archive.clone(),
+                // The follower's own store would retry an unreadable object forever.
+                archive: Archive::new(Store::new(&standby.io)),
                 config: standby.config.for_restore(),
                 part: part.clone(),
                 is_standalone: follower.target.unsharded.is_none(),

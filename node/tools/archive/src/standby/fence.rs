@@ -9,6 +9,7 @@ use crate::target::{Primary, Target};
 
 const NAME_PREFIX: &str = "shoal-standby-";
 const PROMOTE: &str = "promote";
+const PROMOTING: &str = "a promotion is running";
 
 /// The client name of a process. The greatest name wins: a promotion, or else the newest follower.
 pub(super) struct Fence(String);
@@ -38,7 +39,7 @@ impl Fence {
                 } else if name > self.0 {
                     // The promotion may still fail, and the follower must then continue.
                     return Err(match name.contains(PROMOTE) && !self.0.contains(PROMOTE) {
-                        true => connection.unavailable("a promotion is running"),
+                        true => connection.unavailable(PROMOTING),
                         false => Error::Superseded,
                     });
                 }
@@ -47,6 +48,11 @@ impl Fence {
         }
         Ok(())
     }
+}
+
+/// Returns whether [`Fence::raise`] has failed because a promotion is running.
+pub(super) fn is_promotion(error: &Error) -> bool {
+    matches!(error, Error::Unavailable(_, text) if text == PROMOTING)
 }
 
 /// Returns whether a follower is connected to any primary.

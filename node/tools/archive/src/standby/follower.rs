@@ -226,6 +226,11 @@ impl<'a> Follower<'a> {
         Ok(())
     }
 
+    /// Makes the next advance read the standby's functions, and replace those that differ.
+    pub(super) fn recheck_libraries(&mut self) {
+        self.libraries = None;
+    }
+
     /// Fails if the standby may have lost writes. The markers reveal any loss but an eviction, which
     /// needs a node that has been without `standby yes`.
     async fn check_target(&mut self) -> Result<()> {

@@ -147,6 +147,10 @@ pub(crate) async fn follow(io: Io, config: StandbyConfig) -> Result<()> {
         let Err(error) = standby
             .follow(target, &mut head, &mut schedule, on_progress)
             .await;
+        // The promotion may need the same temporary space.
+        if fence::is_promotion(&error) {
+            schedule.abandon(&standby.io);
+        }
         Store::clear_scratch(&standby.io).await?;
         let needs_snapshot = match error {
             Error::Replay(_) => head.tracks.iter().any(|it| it.snapshot.is_broken()),

@@ -10,6 +10,7 @@ use super::note::{Compared, Note};
 use crate::error::{Error, Result};
 use crate::event::Event;
 use crate::format::Index;
+use crate::io::Io;
 
 /// The longest wait of a follower before its first step, and after a failed connection.
 const START_DELAY: Duration = Duration::from_secs(60);
@@ -74,12 +75,20 @@ impl Schedule {
                 };
                 (self.running, self.last, self.due) = (None, Some(last), Some(next));
                 io.emit(Event::Compared(last.began));
+                follower.recheck_libraries();
                 return (Note::COMPARED.set(&mut follower.target, &last.encode())).await;
             }
         }
         // Slots that cannot be compared must not keep the others from their next turn.
         self.running.take_if(|_| next <= io.unix());
         Ok(())
+    }
+
+    /// Discards an unfinished comparison.
+    pub(super) fn abandon(&mut self, io: &Io) {
+        if let Some(comparison) = self.running.take() {
+            comparison.abandon(io);
+        }
     }
 }
 

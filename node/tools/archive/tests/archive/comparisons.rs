@@ -289,6 +289,47 @@ fn follower_that_cannot_compare_keeps_following_and_tries_again() {
 }
 
 #[test]
+fn follower_reports_a_comparison_whose_reads_the_store_refuses() {
+    let mut rig = damaged();
+    follow_with(&mut rig, config());
+    rig.writers[0].unreadable = rig.segments();
+    rig.run_until(|rig| has_notice(&rig.writers[0], "Cannot compare"));
+    rig.writers[0].unreadable.clear();
+    rig.run_until(|rig| comparisons(&rig.writers[0]) > 0);
+}
+
+#[test]
+fn follower_frees_the_space_of_its_comparison_during_a_promotion() {
+    let mut rig = following(start(1, 1, ""), start(1, 1, STANDBY));
+    for _ in 0..30 {
+        call(&mut rig.source, &format!("SET b {}", "x".repeat(1000)));
+        rig.checkpoint();
+    }
+    let mut config = config();
+    config.partition_len = 1 << 12;
+    follow_with(&mut rig, config);
+    rig.writers[0].store_delay = Duration::from_millis(500);
+    rig.run_until(|rig| rig.writers[0].scratch_objects() > 0);
+    let promotion = rig.target.connect(FIRST).unwrap();
+    let fence = b"CLIENT SETNAME shoal-standby-promote-1\r\nCLIENT KILL TYPE normal\r\n";
+    rig.target.send(promotion, fence);
+    rig.run_until(|rig| has_notice(&rig.writers[0], "a promotion is running"));
+    assert_eq!(rig.writers[0].scratch_objects(), 0);
+}
+
+#[test]
+fn comparison_restores_the_functions() {
+    let mut rig = following(start(1, 1, ""), start(1, 1, STANDBY));
+    on(&mut rig.source, FIRST, LIBRARY);
+    follow_with(&mut rig, config());
+    rig.assert_standby_catches_up();
+    plant(&mut rig.target, "b", "FUNCTION FLUSH");
+    compare(&mut rig);
+    rig.assert_standby_catches_up();
+    assert_eq!(on(&mut rig.target, FIRST, "FCALL f 0"), Frame::Integer(7));
+}
+
+#[test]
 fn slot_that_the_source_moves_key_by_key_does_not_hide_the_others() {
     let mut rig = following(start(2, 2, ""), start(1, 1, STANDBY));
     split_slot(&mut rig.source);
