@@ -74,6 +74,25 @@ fn restore_through_a_proxy_waits_for_replicas_and_repeats_lost_writes() {
 }
 
 #[test]
+fn import_through_a_proxy_outlasts_the_loss_of_that_proxy() {
+    let source = Server::start(&[]);
+    source.ok(&["SET", "key", "value"]);
+    let mut nodes = founded(3, &["cluster-autopilot yes"]);
+    nodes.sort_by_key(|node| node.is_replica());
+    let proxy = ProxyProcess::start(&nodes[1].address(), &[]);
+    let dir = tempfile::tempdir().unwrap();
+    let state = format!("{}/state", path_of(&dir));
+    let ports = [source.port, proxy.port].map(|port| port.to_string());
+    nodes[0].ok(&["CLIENT", "PAUSE", "600000", "WRITE"]);
+    let mut import = Follower::spawn(&["import", &ports[0], &ports[1], "--state", &state]);
+    (nodes[0].client()).wait_for_text(&["INFO", "clients"], "blocked_clients:1");
+    drop(proxy);
+    nodes[0].ok(&["CLIENT", "UNPAUSE"]);
+    import.expect_exit(0);
+    assert_eq!(nodes[0].text(&["GET", "key"]), "value");
+}
+
+#[test]
 #[ignore = "slow"]
 fn import_through_the_proxy_of_a_new_cluster_outlasts_the_loss_of_that_node() {
     let source = Server::start(&["--repl-diskless-sync-delay", "0"]);

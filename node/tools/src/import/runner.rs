@@ -31,7 +31,7 @@ impl Runner {
     /// Checks that `source` can be copied to `target`, and reads the state file. Changes nothing.
     /// A live source needs its `seed`.
     pub(super) async fn prepare(
-        config: ImportConfig,
+        mut config: ImportConfig,
         state: PathBuf,
         source: Source,
         seed: Option<Seed>,
@@ -46,6 +46,7 @@ impl Runner {
             (None, None) => return Err("The source has no address".into()),
         };
         let random = getrandom::u64().map_err(|error| error.to_string())?;
+        config.adopt_target(target.writer());
         let task = Task::import(config, input, Rc::new(StateFiles(state)), random);
         let mut runner = Self {
             driver: Driver::new(task, target.access().clone()),

@@ -1,14 +1,15 @@
 //! The settings of an import.
 
 use core::fmt;
+use std::collections::BTreeSet;
 
 use shoal_keyspace::Extensions;
-use shoal_slots::Address;
+use shoal_slots::{Address, NodeId};
 
 use super::database_mode::DatabaseMode;
 use super::source::Files;
 use crate::database_map::DatabaseMap;
-use crate::writer::WriteConfig;
+use crate::writer::{WriteConfig, Writer};
 
 /// The settings of [`Task::import`](crate::Task::import).
 #[derive(Clone, Debug)]
@@ -28,6 +29,8 @@ pub struct ImportConfig {
     pub keep: bool,
     /// The extensions with which the values of modules are compared.
     pub extensions: Extensions,
+    /// The nodes of the target that the import knows before its first connection, and their IDs.
+    pub(super) members: (Vec<Address>, BTreeSet<NodeId>),
 }
 
 impl ImportConfig {
@@ -44,7 +47,14 @@ impl ImportConfig {
             replace: false,
             keep: false,
             extensions: Extensions::default(),
+            members: Default::default(),
         }
+    }
+
+    /// Writes to the target that `writer` has reached, through any of its nodes.
+    pub fn adopt_target(&mut self, writer: &Writer) {
+        self.target.node = writer.node().clone();
+        self.members = (writer.members().into(), writer.member_ids().collect());
     }
 }
 

@@ -142,6 +142,8 @@ impl Import {
         source: &mut Source<Io>,
     ) -> Result<Self, String> {
         let mut writer = Writer::new(io, config.target.clone());
+        let (members, ids) = config.members.clone();
+        writer.set_members(members, ids);
         let databases = writer
             .database_count()
             .await

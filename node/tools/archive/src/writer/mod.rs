@@ -32,6 +32,7 @@ mod watch;
 
 use core::fmt;
 use core::time::Duration;
+use std::collections::BTreeSet;
 
 use shoal_keyspace::Extensions;
 use shoal_resp::{Frame, write_command};
@@ -166,6 +167,18 @@ impl Writer {
     /// Returns the settings. A change of the node or the timeout does not affect the connections.
     pub const fn config_mut(&mut self) -> &mut WriteConfig {
         &mut self.config
+    }
+
+    pub(crate) const fn node(&self) -> &Address {
+        &self.config.node
+    }
+
+    /// Lets the first connection use any of `members`, and accept only a cluster that has one of `ids`.
+    pub(crate) fn set_members(&mut self, members: Vec<Address>, ids: BTreeSet<NodeId>) {
+        if let Some(locator) = &mut self.locator {
+            locator.members = members;
+            locator.ids = ids;
+        }
     }
 
     /// Returns the nodes that were known at the last connection, including replicas.
