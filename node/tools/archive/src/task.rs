@@ -181,8 +181,8 @@ impl Task {
         }
     }
 
-    /// Replaces the address of an archiver's or a reader's source, for example with that of the
-    /// primary that Sentinel has promoted. Other tasks ignore the call.
+    /// Replaces the address of the source of an archiver, a reader or an import, for example with that
+    /// of the primary that Sentinel has promoted. Other tasks ignore the call.
     pub fn relocate(&mut self, node: Address) {
         self.io.mailbox().relocation = Some(node);
     }

@@ -161,10 +161,11 @@ impl Import {
                 checked.await.map_err(|error| error.to_string())
             };
             let mode = Some(journal.rules.databases);
-            check_room(source, &config.map, mode, check, |event| {
-                io.emit(event.into())
-            })
-            .await?;
+            let report = |event: ImportEvent| io.emit(event.into());
+            if check_room(source, &config.map, mode, check, report).await? {
+                // A primary may have been replaced meanwhile.
+                *source = open(io, seed.as_ref()).await?;
+            }
         }
         Ok(Self {
             io: io.clone(),

@@ -11,14 +11,14 @@ use crate::writer::Demand;
 /// so it only decides whether measuring the keys is worth a pass over the source.
 ///
 /// `check` must run [`Writer::check_room`](crate::writer::Writer::check_room), and `report`
-/// receives the progress.
+/// receives the progress. Returns whether a live source was measured, which can take long.
 pub async fn check_room(
     source: &mut Source<impl Network>,
     map: &DatabaseMap,
     mode: Option<DatabaseMode>,
     mut check: impl AsyncFnMut(Demand) -> Result<(), String>,
     mut report: impl FnMut(ImportEvent),
-) -> Result<(), String> {
+) -> Result<bool, String> {
     let target_of = |db| match mode {
         // A merge can skip any key of another database.
         Some(DatabaseMode::Merge | DatabaseMode::Skip) if db > 0 => None,
@@ -26,7 +26,9 @@ pub async fn check_room(
         _ => map.target_of(db).ok(),
     };
     if let Some(files) = source.files() {
-        return check(files.demand().mapped(target_of)).await;
+        return check(files.demand().mapped(target_of))
+            .await
+            .map(|()| false);
     }
     let nodes = source
         .servers()
@@ -38,7 +40,7 @@ pub async fn check_room(
     let fullest = source.databases().into_iter().max_by_key(|it| it.1);
     let estimate = Demand::of(fullest.map_or(0, |it| it.0), estimate);
     if check(estimate.mapped(target_of)).await.is_ok() {
-        return Ok(());
+        return Ok(false);
     }
     report(ImportEvent::PassBegan {
         stage: "measuring",
@@ -55,5 +57,5 @@ pub async fn check_room(
         report(ImportEvent::Advanced(done));
     }
     report(ImportEvent::PassEnded(done));
-    source.rewind()
+    source.rewind().map(|()| true)
 }
