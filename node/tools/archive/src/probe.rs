@@ -180,6 +180,8 @@ pub async fn is_in_cluster(link: &mut impl Link, info: &Info) -> Result<bool, Li
     match link.request(&["CLUSTER", "SLOTS"]).await {
         Ok(_) => Ok(true),
         Err(LinkError::Refused(why)) if is_standalone(&why) => Ok(false),
+        // An archiver needs no right to the first command.
+        Err(LinkError::Refused(_)) if link.request(&["CLUSTER", "INFO"]).await.is_ok() => Ok(true),
         Err(LinkError::Refused(why)) => Err(LinkError::Refused(format!(
             "{why}. Cannot determine whether the server is in a cluster, because its INFO has no \
              cluster_enabled. Permit CLUSTER SLOTS"
