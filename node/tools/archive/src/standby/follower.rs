@@ -23,7 +23,7 @@ use crate::piece::{Piece, staging_name};
 use crate::replay::{Place, Replay};
 use crate::store::Store;
 use crate::target::Target;
-use crate::writer::{Command, Conflict, Entry, Outcome, Watch, Writer};
+use crate::writer::{Command, Conflict, Entry, Outcome, Watch, Writer, is_forbidden};
 
 /// The number of batches after a connection that end with their first deletions. A node that has
 /// refused a write may need those, and refuses them too if they share its transaction.
@@ -526,8 +526,8 @@ impl<'a> Follower<'a> {
     }
 
     /// Writes a large value of a snapshot, or its next piece. The marker stays before the value until
-    /// that is complete. Returns `false` for a value that an earlier release has left unfinished,
-    /// with a marker inside it.
+    /// that is complete. Returns `false` for a value that an earlier release may have left
+    /// unfinished, with a marker inside it.
     async fn load_large(
         &mut self,
         writer: &mut Writer,
@@ -552,6 +552,7 @@ impl<'a> Follower<'a> {
             let replies = self.target.ask(db, &exists).await?;
             self.target.select(0).await?;
             return match replies[0].as_error() {
+                Some(error) if is_forbidden(&String::from_utf8_lossy(error)) => Ok(false),
                 Some(error) => Err(refusal(&self.target, slot, error)),
                 None => Ok(replies[0] == Frame::Integer(0)),
             };

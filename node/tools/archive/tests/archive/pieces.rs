@@ -210,6 +210,20 @@ fn first_load_of_a_standby_resumes_after_any_transaction_without_a_rebuild() {
     }
 }
 
+#[test]
+fn first_load_of_a_standby_resumes_without_access_to_temporary_keys() {
+    for count in 1..12 {
+        let mut rig = rig(start(1, 1, STANDBY), PIECE_LEN);
+        let restrict = "ACL SETUSER default resetkeys ~b ~{b}* ~shoal:standby:*";
+        on(&mut rig.target, FIRST, restrict);
+        rig.start_follower().writes_left = Some(count);
+        rig.run(1000);
+        rig.kill_writer();
+        rig.start_follower();
+        rig.assert_standby_catches_up();
+    }
+}
+
 /// Earlier releases moved the marker with each piece, and used the same temporary name.
 #[test]
 fn standby_rebuilds_if_its_marker_is_inside_an_unfinished_value() {
