@@ -35,6 +35,8 @@ pub(crate) struct Checksum {
     field_expiry: Option<i64>,
     /// Whether other servers give the same `content`, unlike for the value of an unknown module.
     pub(crate) is_canonical: bool,
+    /// Whether `content` depends on a serialized form, in which other implementations can differ.
+    pub(crate) is_opaque: bool,
 }
 
 impl Checksum {
@@ -53,13 +55,15 @@ pub(crate) struct KeyHasher {
 }
 
 /// The part of the current key's value that has been added.
-struct Value {
+pub(crate) struct Value {
     digest: Digest,
     /// The start of a string, which is all of a HyperLogLog.
     text: Vec<u8>,
     /// The hash of a value that has no pieces.
     opaque: Option<u64>,
     is_canonical: bool,
+    /// Whether the value has changed while it was read, and so equals no other.
+    is_torn: bool,
 }
 
 impl KeyHasher {
@@ -72,12 +76,7 @@ impl KeyHasher {
 
     /// Adds the current key's `DUMP` payload, or its next piece.
     pub(crate) fn add(&mut self, payload: &[u8], horizon: UnixMillis) -> Result<()> {
-        let value = self.value.get_or_insert_with(|| Value {
-            digest: Digest::exact(horizon.0),
-            text: Vec::new(),
-            opaque: None,
-            is_canonical: true,
-        });
+        let value = self.value.get_or_insert_with(|| Value::new(horizon));
         if let Some(piece) = Piece::parse(payload) {
             value.add(piece);
         } else if payload.first() != Some(&ValueType::Module.id())
@@ -99,6 +98,16 @@ impl KeyHasher {
         Ok(())
     }
 
+    /// Removes the unfinished value, so that other keys can precede its next piece.
+    pub(crate) const fn suspend(&mut self) -> Option<Value> {
+        self.value.take()
+    }
+
+    /// Makes the result of [`Self::suspend`] the current value.
+    pub(crate) fn resume(&mut self, value: Option<Value>) {
+        self.value = value;
+    }
+
     /// Completes the current key. Returns `None` if it counts as absent.
     pub(crate) fn finish(
         &mut self,
@@ -110,7 +119,9 @@ impl KeyHasher {
             return Ok(None);
         };
         let text = &value.text;
-        let content = if text.starts_with(HYPERLOGLOG_MAGIC) && text.len() <= HYPERLOGLOG_LEN_MAX {
+        let content = if value.is_torn {
+            Some(0)
+        } else if text.starts_with(HYPERLOGLOG_MAGIC) && text.len() <= HYPERLOGLOG_LEN_MAX {
             // Each node chooses the encoding of the registers by its own options.
             self.loader.call(0, &[b"SET", b"", text])?;
             Some(self.loader.digest())
@@ -122,11 +133,38 @@ impl KeyHasher {
             expiry,
             field_expiry: value.digest.first_expiry.map(u64::cast_signed),
             is_canonical: value.is_canonical,
+            is_opaque: value.opaque.is_some(),
         }))
     }
 }
 
 impl Value {
+    fn new(horizon: UnixMillis) -> Self {
+        Self {
+            digest: Digest::exact(horizon.0),
+            text: Vec::new(),
+            opaque: None,
+            is_canonical: true,
+            is_torn: false,
+        }
+    }
+
+    /// Returns a value whose `DUMP` payload cannot be parsed.
+    fn unreadable(payload: &[u8], horizon: UnixMillis) -> Self {
+        Self {
+            opaque: Some(hash(payload)),
+            is_canonical: false,
+            ..Self::new(horizon)
+        }
+    }
+
+    fn torn(horizon: UnixMillis) -> Self {
+        Self {
+            is_torn: true,
+            ..Self::new(horizon)
+        }
+    }
+
     fn add(&mut self, piece: Piece<'_>) {
         self.digest.add(piece);
         for element in Elements(piece.body).take_while(|_| piece.kind == Kind::Text) {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use shoal_resp::Frame;
 use shoal_slots::UnixMillis;
 
-use super::{Checksum, KeyHasher};
+use super::{Checksum, KeyHasher, Value};
 use crate::error::{Error, Result};
 use crate::piece::{RangeError, RangeReader};
 use crate::writer::Command;
@@ -48,8 +48,10 @@ pub(crate) async fn read(
             false => ask_each(server, db, group, &["DUMP"]).await?,
         };
         for (expiry, payload) in expiries.iter().zip(payloads) {
-            if let Some(payload) = payload.as_bytes() {
-                hasher.add(payload, horizon)?;
+            if let Some(payload) = payload.as_bytes()
+                && hasher.add(payload, horizon).is_err()
+            {
+                hasher.resume(Some(Value::unreadable(payload, horizon)));
             }
             let expiry = expiry.as_integer().filter(|time| *time >= 0);
             checksums.push(hasher.finish(expiry, horizon)?);
@@ -73,6 +75,17 @@ async fn read_ranges(
         match reader.handle(&replies[0], horizon.0) {
             Ok(()) => {}
             Err(RangeError::Type) => return Ok(false),
+            // A client has deleted the key, changed its type, or removed a group of its stream.
+            Err(RangeError::Reply(text)) if text.starts_with("ERR no such key") => {
+                hasher.resume(None);
+                break;
+            }
+            Err(RangeError::Reply(text))
+                if text.starts_with("WRONGTYPE") || text.starts_with("NOGROUP") =>
+            {
+                hasher.resume(Some(Value::torn(horizon)));
+                break;
+            }
             Err(RangeError::Reply(text)) => return Err(server.refusal(db, key, text.as_bytes())),
         }
         while let Some(piece) = reader.pop() {

@@ -22,7 +22,7 @@ pub(crate) use element::{Element, Elements, Kind, pack};
 pub use file::{FileItem, FileKey, FileReader};
 pub use remote::{RangeError, RangeReader};
 pub use splitter::{Splitter, pieces_of, split};
-pub(crate) use stream::aside_name;
+pub(crate) use stream::{aside_name, script_writes};
 
 /// The default size of a piece in bytes. It is below the least `proto-max-bulk-len`.
 pub const PIECE_LEN: usize = 1_000_000;

@@ -8,6 +8,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use shoal_rdb::{ExtendedStream, StreamId, StreamIdempotency};
+use shoal_resp::Args;
 
 use super::element::{Element, pack, unpack};
 
@@ -185,6 +186,16 @@ fn write_idempotency(state: &StreamIdempotency, add: &mut dyn FnMut(&[&[u8]])) {
             add(&[b"XIDMPRECORD", producer, idempotent_id, &text(id)]);
         }
     }
+}
+
+/// Returns the number of write commands that a request executes if it is the script of [`expand`].
+pub(crate) fn script_writes(args: Args<'_>) -> Option<u64> {
+    if args.get(1)? != TAKE_BACK_SCRIPT || args.get(0)? != b"EVAL" {
+        return None;
+    }
+    let entries: u64 = str::from_utf8(args.get(5)?).ok()?.parse().ok()?;
+    // One `XADD` for each entry, and then `XTRIM` or `UNLINK`.
+    Some(entries.saturating_add(1))
 }
 
 /// Passes the commands for which `command` stands to `run`.

@@ -1,5 +1,8 @@
 //! Passes evaluated keys to the writer.
 
+use core::cell::Cell;
+use std::rc::Rc;
+
 use bytes::Bytes;
 use shoal_resp::canonical_integer;
 
@@ -8,9 +11,7 @@ use crate::error::{Error, Result};
 use crate::format::Records;
 use crate::io::Io;
 use crate::piece::Piece;
-use crate::writer::{Entry, Source};
-
-const WRITING: &str = "Writing keys";
+use crate::writer::{Copied, Entry, Source, Writer};
 
 /// The keys in a spool of `RESTORE` records.
 pub(crate) struct Spooled {
@@ -19,7 +20,7 @@ pub(crate) struct Spooled {
     chunk: usize,
     read: u64,
     total: u64,
-    stage: &'static str,
+    is_proving: Rc<Cell<bool>>,
 }
 
 impl Spooled {
@@ -31,8 +32,19 @@ impl Spooled {
             chunk: 0,
             read: 0,
             total,
-            stage: WRITING,
+            is_proving: Rc::default(),
         }
+    }
+
+    /// Passes the keys to [`Writer::copy`].
+    pub(crate) async fn copy(
+        &mut self,
+        writer: &mut Writer,
+        libraries: &[Bytes],
+        replace: bool,
+    ) -> Result<Copied> {
+        self.is_proving = writer.is_proving.clone();
+        writer.copy(self, libraries, replace).await
     }
 
     /// Returns the keys in one chunk of a spool.
@@ -57,7 +69,11 @@ impl Spooled {
 
 impl Source for Spooled {
     async fn next(&mut self) -> Result<Option<Vec<Entry>>> {
-        (self.io).progress(self.stage, self.read.min(self.total), self.total);
+        let stage = match self.is_proving.get() {
+            true => "Verifying keys",
+            false => "Writing keys",
+        };
+        (self.io).progress(stage, self.read.min(self.total), self.total);
         if self.chunk == self.spool.chunks() {
             return Ok(None);
         }
@@ -72,11 +88,5 @@ impl Source for Spooled {
 
     fn rewind(&mut self) {
         (self.chunk, self.read) = (0, 0);
-        self.stage = WRITING;
-    }
-
-    fn reread(&mut self) {
-        self.rewind();
-        self.stage = "Verifying keys";
     }
 }

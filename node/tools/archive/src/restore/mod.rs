@@ -83,7 +83,7 @@ pub(crate) async fn run(io: Io, config: RestoreConfig) -> Result<()> {
     suspend().await;
 
     let (mut keys, libraries) = (Spooled::new(&io, keys, plan.keys), libraries.codes());
-    let Copied { written, kept } = writer.copy(&mut keys, &libraries, config.replace).await?;
+    let Copied { written, kept } = keys.copy(&mut writer, &libraries, config.replace).await?;
     io.emit(Event::Restored { written, kept });
     Ok(())
 }

@@ -371,7 +371,7 @@ impl Standby {
         }
         if moved.plan.keys > 0 {
             let mut keys = Spooled::new(&self.io, moved.keys, moved.plan.keys);
-            let copy = async |writer: &mut Writer| writer.copy(&mut keys, &[], false).await;
+            let copy = async |writer: &mut Writer| keys.copy(writer, &[], false).await;
             Writer::for_standby(&target)
                 .using(&mut target, copy)
                 .await?;

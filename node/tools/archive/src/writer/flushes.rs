@@ -8,6 +8,7 @@ use shoal_resp::Frame;
 
 use super::{Command, Writer};
 use crate::error::Result;
+use crate::piece::script_writes;
 
 /// The commands that empty or replace a database, and the one that erases their statistics.
 const WATCHED: [&str; 4] = [
@@ -40,7 +41,7 @@ impl Writer {
     /// Reads the statistics, for a comparison with later ones.
     pub async fn flushes(&mut self) -> Result<Flushes> {
         let mut found = Flushes::default();
-        let catalog = Catalog::default();
+        let catalog = self.config.extensions.catalog();
         for (_, reply) in self.broadcast(&[b"INFO", b"commandstats"]).await? {
             let info = Info::from(&reply);
             (found.lines).extend(WATCHED.map(|name| info.get(name).map(String::from)));
@@ -70,13 +71,14 @@ impl Writer {
         let Some(total) = &mut self.expected_writes else {
             return;
         };
-        let catalog = Catalog::default();
+        let catalog = self.config.extensions.catalog();
         for (command, reply) in commands.iter().zip(replies) {
             if reply.as_error().is_none() {
                 command.for_each_request(|args| {
                     let flags = catalog.find(args).map(|found| found.flags);
                     let is_write = flags.is_some_and(|flags| flags.contains(CommandFlags::WRITE));
-                    *total = total.saturating_add(is_write.into());
+                    let writes = script_writes(args).unwrap_or(is_write.into());
+                    *total = total.saturating_add(writes);
                 });
             }
         }

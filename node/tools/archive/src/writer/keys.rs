@@ -2,11 +2,10 @@
 
 use bytes::Bytes;
 
-use super::proof::Written;
+use super::proof::{Order, Written};
 use super::{Boxed, Command, Conflict, Entry, Writer};
 use crate::error::{Error, Result};
 use crate::event::Event;
-use crate::piece::Piece;
 
 /// The length at which the name of a key is cut off in a message.
 const NAME_LEN_MAX: usize = 100;
@@ -26,18 +25,13 @@ pub enum Outcome {
     Pending,
 }
 
-/// Keys that can be read more than once, in the same order. The pieces of a value are consecutive.
+/// Keys that can be read more than once.
 pub trait Source {
     /// Returns the keys for one pipeline, or `None` at the end.
     fn next(&mut self) -> impl Future<Output = Result<Option<Vec<Entry>>>>;
 
     /// Returns to the first key.
     fn rewind(&mut self);
-
-    /// Like [`Self::rewind`], for a pass that only compares the keys.
-    fn reread(&mut self) {
-        self.rewind();
-    }
 }
 
 /// The result of [`Writer::copy`].
@@ -162,13 +156,13 @@ impl Writer {
         let (mut first_rejected, mut rejected) = (None, 0u64);
         let flushes = self.flushes().await?;
         self.expected_writes.get_or_insert(flushes.writes);
-        let mut number = 0;
+        let mut order = Order::default();
         while let Some(entries) = source.next().await? {
             for (entry, outcome) in entries.iter().zip(self.put(&entries, replace).await?) {
                 if outcome == Outcome::Written {
-                    own_keys.insert(number);
+                    own_keys.insert(order.count);
                 }
-                number += usize::from(Piece::ends_key(&entry.payload));
+                order.add(entry);
                 copied.written += u64::from(outcome == Outcome::Written);
                 copied.kept += u64::from(outcome == Outcome::Kept);
                 if outcome == Outcome::Kept && copied.written + copied.kept > reached {
@@ -194,7 +188,10 @@ impl Writer {
             let text = format!("{first}. Rejected keys: {rejected}");
             return Err(Error::Refused(self.config.node.clone(), text));
         }
-        self.prove(source, own_keys, &flushes).await?;
+        self.is_proving.set(true);
+        let proof = self.prove(source, own_keys, &order, &flushes).await;
+        self.is_proving.set(false);
+        proof?;
         loaded.complete()
     }
 }

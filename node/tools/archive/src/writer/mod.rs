@@ -30,9 +30,11 @@ mod room;
 mod staging;
 mod watch;
 
+use core::cell::Cell;
 use core::fmt;
 use core::time::Duration;
 use std::collections::BTreeSet;
+use std::rc::Rc;
 
 use shoal_keyspace::Extensions;
 use shoal_resp::{Frame, write_command};
@@ -80,7 +82,7 @@ pub struct WriteConfig {
     /// The size in bytes above which a whole value is written in pieces. Default: 1 MB.
     pub piece_len: usize,
     /// The extensions whose values [`Writer::copy`] can compare. Default: none.
-    pub extensions: Extensions,
+    pub(crate) extensions: Extensions,
 }
 
 impl WriteConfig {
@@ -115,6 +117,8 @@ pub struct Writer {
     version: Option<u16>,
     /// During a copy, the number of writes that the target reports if it has no other writers.
     expected_writes: Option<u64>,
+    /// Whether a copy is reading its keys back. A source can share this to label its progress.
+    pub(crate) is_proving: Rc<Cell<bool>>,
 }
 
 impl Writer {
@@ -130,6 +134,7 @@ impl Writer {
             watch_at: io.now(),
             version: None,
             expected_writes: None,
+            is_proving: Rc::default(),
         }
     }
 

@@ -36,7 +36,38 @@ impl Checkpoint {
     }
 }
 
+/// The nodes that had all writes at the end of [`Writer::confirm`].
+pub(super) struct Holders {
+    primaries: Checkpoint,
+    /// The offset of each replica, by its address.
+    replicas: BTreeMap<String, u64>,
+}
+
 impl Writer {
+    /// Must directly follow [`Self::confirm`], which leaves only replicas without an offset behind.
+    pub(super) fn holders(&self) -> Holders {
+        let reports = self.watch.reports();
+        let replicas = (reports.iter().flat_map(|report| &report.replicas))
+            .filter_map(|replica| Some((replica.address.clone(), replica.offset?)));
+        Holders {
+            primaries: Checkpoint::of(reports),
+            replicas: replicas.collect(),
+        }
+    }
+
+    /// Returns whether each primary of the last [`Self::check`] is among `holders`.
+    pub(super) fn is_served_by(&self, holders: &Holders) -> bool {
+        let reports = self.watch.reports();
+        reports.len() == holders.primaries.0.len()
+            && reports.iter().all(|report| {
+                // A replica that has restarted without its data has a lower offset.
+                let confirmed =
+                    (report.address.as_ref()).and_then(|address| holders.replicas.get(address));
+                holders.primaries.0.contains_key(&report.identity)
+                    || confirmed.is_some_and(|offset| report.offset >= *offset)
+            })
+    }
+
     /// Waits until the connected replicas have all writes, and then acts like [`Self::check`].
     /// Fails if a replica stays online without progress.
     pub async fn confirm(&mut self) -> Result<()> {

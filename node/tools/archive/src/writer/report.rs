@@ -12,6 +12,8 @@ const SKEW_MAX: i64 = 100;
 pub(super) struct Report {
     /// The run ID and the replication ID. A restart or a failover changes at least one.
     pub(super) identity: String,
+    /// The address of the primary, or `None` if it is behind a proxy.
+    pub(super) address: Option<String>,
     pub(super) offset: u64,
     pub(super) evicted: u64,
     /// The primary's Unix time in milliseconds, or 0.
@@ -42,6 +44,7 @@ impl Report {
         let limits = ["maxmemory", "maxmemory_rss"].map(number);
         (field("role") == Some("master")).then(|| Self {
             identity: identity.join(" "),
+            address: None,
             offset: number("master_repl_offset"),
             evicted: evicted_keys(&field),
             time: (number("server_time_usec") / 1000) as i64,
@@ -68,7 +71,9 @@ impl Report {
                 ("run_id", None) => Some(address),
                 (_, value) => value,
             };
-            return Some(vec![Self::parse(field, info.replicas())?]);
+            let mut report = Self::parse(field, info.replicas())?;
+            report.address = Some(address.into());
+            return Some(vec![report]);
         }
         (info.number("proxy_shards") <= Some(proxied.len())).then_some(proxied)
     }

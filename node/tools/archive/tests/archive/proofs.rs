@@ -2,9 +2,10 @@
 
 use shoal_archive::{Error, Event, RestoreConfig, Task};
 use shoal_commands::{Catalog, CommandFlags};
+use shoal_keyspace::Extensions;
 use shoal_observer::Info;
 use shoal_resp::Frame;
-use shoal_sim::{HostId, Slot};
+use shoal_sim::{HostId, Loss, Slot};
 
 use crate::comparisons::DIFFERENCES;
 use crate::pieces::fill;
@@ -96,7 +97,12 @@ fn restore_fails_for_a_difference_in_a_value_that_was_built_from_pieces() {
     let in_pieces = |config: &mut RestoreConfig| {
         config.piece_len = 200;
         config.replace = true;
-        config.patterns = vec![b"b".into(), b"*hash".into(), b"*set".into()];
+        config.patterns = vec![
+            b"b".into(),
+            b"*hash".into(),
+            b"*set".into(),
+            b"*stream".into(),
+        ];
     };
     assert_eq!(restore(&mut rig, in_pieces, |_| ()), Ok(Vec::new()));
     let result = restore(&mut rig, in_pieces, |rig| corrupt(rig, "LSET b 30 x"));
@@ -155,4 +161,72 @@ fn restore_without_the_right_to_read_succeeds_with_a_warning() {
     on(&mut rig.target, FIRST, "ACL SETUSER default -dump");
     let warnings = restore(&mut rig, |_| (), |_| ()).unwrap();
     assert!(matches!(&warnings[..], [text] if text.contains("not verified")));
+}
+
+#[test]
+fn restore_without_the_right_to_read_fails_only_for_a_flush_of_its_keys() {
+    for (command, is_harmless) in [
+        ("SELECT 1; FLUSHDB", true),
+        ("CONFIG RESETSTAT", true),
+        ("FLUSHDB", false),
+    ] {
+        let mut rig = archived();
+        on(&mut rig.target, FIRST, "ACL SETUSER default -dump");
+        let result = restore(
+            &mut rig,
+            |_| (),
+            |rig| _ = on(&mut rig.target, FIRST, command),
+        );
+        assert_eq!(result.is_ok(), is_harmless, "{command}: {result:?}");
+    }
+}
+
+#[test]
+fn large_key_that_changes_its_type_while_it_is_read_is_one_difference() {
+    let mut rig = archived();
+    rig.spawn(|seed| Task::restore(RestoreConfig::new(node()), seed));
+    // The first range of the key `long` has this length.
+    rig.interrupt_at(|reply| reply.starts_with("$262144"));
+    call(&mut rig.target, "DEL long; RPUSH long x");
+    rig.run_until(|rig| rig.writers[0].result.is_some());
+    assert!(has_notice(&rig.writers[0], "Changed keys: 1"));
+    assert!(!has_notice(&rig.writers[0], "refuses a read"));
+    rig.join().unwrap();
+}
+
+fn json() -> Extensions {
+    Extensions::new([&shoal_json::JSON]).unwrap()
+}
+
+/// Like [`archived`], with a target that has the JSON extension.
+fn archived_for_json() -> Rig {
+    let mut rig = archived();
+    for host in [REPLICA, FIRST] {
+        rig.target.set_extensions(host, json());
+        rig.target.crash(host, Loss::Nothing);
+    }
+    for host in [FIRST, REPLICA] {
+        rig.target.restart(host).unwrap();
+    }
+    rig.run(20_000);
+    rig
+}
+
+#[test]
+fn value_whose_dump_cannot_be_parsed_is_reported_as_not_verified() {
+    let mut rig = archived_for_json();
+    let replace = |rig: &mut Rig| corrupt(rig, "DEL text; JSON.SET text $ 1");
+    let warnings = restore(&mut rig, |_| (), replace).unwrap();
+    assert!(matches!(&warnings[..], [text] if text.ends_with("Such keys: 1")));
+}
+
+#[test]
+fn read_command_of_an_extension_excuses_no_difference() {
+    let mut rig = archived_for_json();
+    let interfere = |rig: &mut Rig| {
+        corrupt(rig, "SADD set 3");
+        call(&mut rig.target, "JSON.GET nothing");
+    };
+    let result = restore(&mut rig, |config| config.extensions = json(), interfere);
+    assert!(result.unwrap_err().to_string().contains("value of 'set'"));
 }

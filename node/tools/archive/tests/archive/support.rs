@@ -272,6 +272,21 @@ impl Rig {
         }
     }
 
+    /// Runs only the target and the last writer, until that gets a reply that `is_awaited`. Breaks
+    /// the connection instead of delivering it, so that the writer pauses before it asks again.
+    pub(crate) fn interrupt_at(&mut self, is_awaited: impl Fn(&str) -> bool) {
+        let writer = self.writers.last_mut().unwrap();
+        let mut has_arrived = false;
+        while !has_arrived {
+            assert_eq!(writer.result, None);
+            self.target.run_for(TICK).unwrap();
+            writer.step_until_applied(&mut self.target, &mut self.store, &mut |_, _, bytes| {
+                has_arrived |= is_awaited(&String::from_utf8_lossy(bytes));
+                !has_arrived
+            });
+        }
+    }
+
     /// Returns a whole second after all writes so far, once the archive has it.
     #[track_caller]
     pub(crate) fn checkpoint(&mut self) -> UnixMillis {

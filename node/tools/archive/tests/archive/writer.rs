@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use shoal_archive::piece::split;
 use shoal_archive::writer::{
     Command, Conflict, Demand, Entry, Outcome, Source, WriteConfig, Writer,
 };
@@ -412,5 +413,112 @@ fn remaining_ttl_is_preserved_despite_a_delay_or_another_clock() {
         rig.join().unwrap();
         let expiry = on(&mut rig.target, FIRST, "PEXPIRETIME {b}0");
         assert!(expiry.as_integer().unwrap().abs_diff(YEAR_2100 - skew) < 100);
+    }
+}
+
+/// Entries in batches of one, which `on_rewind` can change.
+struct Listed<F> {
+    entries: Vec<Entry>,
+    next: usize,
+    on_rewind: F,
+}
+
+impl<F: FnMut(&mut Vec<Entry>)> Source for Listed<F> {
+    async fn next(&mut self) -> Result<Option<Vec<Entry>>, Error> {
+        self.next += 1;
+        Ok(self
+            .entries
+            .get(self.next - 1)
+            .map(|entry| vec![entry.clone()]))
+    }
+
+    fn rewind(&mut self) {
+        self.next = 0;
+        (self.on_rewind)(&mut self.entries);
+    }
+}
+
+fn copy_listed(
+    target: World,
+    entries: Vec<Entry>,
+    on_rewind: impl FnMut(&mut Vec<Entry>) + 'static,
+) -> Rig {
+    write(target, async move |mut writer| {
+        let mut source = Listed {
+            entries,
+            next: 0,
+            on_rewind,
+        };
+        writer.copy(&mut source, &[], false).await.map(drop)
+    })
+}
+
+/// Returns a string of 1 kB that depends on `number`.
+fn numbered(number: u8) -> Entry {
+    let value = Value::String(vec![number; 1000].into());
+    Entry {
+        database: 0,
+        key: format!("{{b}}{number}").into(),
+        payload: dump::write(10, false, |writer| writer.value(&value)).into(),
+        expires: None,
+    }
+}
+
+#[test]
+fn copy_verifies_values_whose_pieces_alternate() {
+    let [one, other] = [1, 2].map(|number| {
+        let whole = numbered(number);
+        let pieces = split(&whole.payload, 200).unwrap();
+        Vec::from_iter(pieces.map(|piece| Entry {
+            payload: piece.unwrap().into(),
+            ..whole.clone()
+        }))
+    });
+    let entries = one.into_iter().zip(other).flat_map(<[Entry; 2]>::from);
+    let mut rig = copy_listed(start(1, 1, ""), entries.collect(), |_| ());
+    rig.run_until(|rig| rig.writers[0].result.is_some());
+    assert!(!has_notice(&rig.writers[0], "Warning"));
+    rig.join().unwrap();
+    assert_eq!(keys_on(&rig, FIRST), 2);
+}
+
+#[test]
+fn copy_that_keeps_a_key_accepts_a_source_that_changes_its_order() {
+    let mut target = start(1, 1, "");
+    call(&mut target, "SET {b}1 mine");
+    let entries = vec![numbered(1), numbered(2)];
+    let mut rig = copy_listed(target, entries, |entries| entries.reverse());
+    rig.join().unwrap();
+}
+
+#[test]
+fn copy_starts_over_during_the_read_back_only_if_a_new_primary_may_lack_keys() {
+    for is_restart in [false, true] {
+        let mut target = if is_restart {
+            start(1, 0, "")
+        } else {
+            start(6, 3, "")
+        };
+        target.run_for(Duration::from_secs(6)).unwrap();
+        let rewinds = Rc::new(Cell::new(0));
+        let counter = rewinds.clone();
+        let entries = Vec::from_iter((0..60).map(numbered));
+        let mut rig = copy_listed(target, entries, move |_| counter.set(counter.get() + 1));
+        // All keys have matched when the writer checks the primaries again.
+        rig.interrupt_at(|reply| rewinds.get() == 1 && reply.contains("master_replid"));
+        if is_restart {
+            rig.target.crash(FIRST, Loss::Nothing);
+            rig.target.restart(FIRST).unwrap();
+        } else {
+            on(&mut rig.target, REPLICA, "CLUSTER FAILOVER TAKEOVER");
+            rig.target
+                .run_until(Duration::from_secs(10), |world| {
+                    world.owner_of(b"b") == Some(REPLICA)
+                })
+                .unwrap();
+            rig.target.run_for(Duration::from_secs(1)).unwrap();
+        }
+        rig.join().unwrap();
+        assert_eq!(rewinds.get() > 1, is_restart);
     }
 }
