@@ -135,7 +135,8 @@ impl<'a> Run<'a> {
                 .await?
             {
                 Prediction::Wait(text) => wait.pause(text).await?,
-                Prediction::Plan(mut plan, handovers) => {
+                Prediction::Plan(plan, handovers) => {
+                    let mut plan = *plan;
                     let report = Report::collect(self.io, &cluster, &handovers).await?;
                     if self.refuses_differences() {
                         report.check()?;

@@ -62,7 +62,7 @@ impl Next {
 /// The result of planning all steps in advance.
 pub(crate) enum Prediction {
     /// The plan, and the nodes that it gives data to.
-    Plan(Plan, BTreeSet<Handover>),
+    Plan(Box<Plan>, BTreeSet<Handover>),
     /// One of the steps depends on the described condition, whose outcome is unknown.
     Wait(String),
 }
@@ -294,7 +294,7 @@ impl Planner {
             plan.warnings
                 .extend(warnings::of_removal(&before, &plan.steps));
         }
-        Ok(Prediction::Plan(plan, handovers))
+        Ok(Prediction::Plan(Box::new(plan), handovers))
     }
 
     /// Returns the warnings that concern the goal as a whole.
