@@ -111,7 +111,7 @@ impl Window {
         self.delay(now, timing, &[Cause::Unreachable]) >= timing.good_time * FAILING_PARTS as u32
             || self.delay(now, timing, FAULTS) >= timing.part
             // A member notices only some of its short freezes as such, but all as busy time.
-            || self.delay(now, timing, &[Cause::Busy]) >= timing.part
+            || self.delay(now, timing, &[Cause::Busy]) >= timing.window() / 2
     }
 
     /// Returns the time from the start of the first fault in the window to the end of the last one.
@@ -214,6 +214,21 @@ mod tests {
                 fails,
                 "{unreachable}, {lost}"
             );
+        }
+    }
+
+    #[test]
+    fn brief_freezes_fail_only_if_the_member_is_late_for_half_of_the_time() {
+        let timing = Timing::new(Duration::from_secs(5));
+        for (busy, fails) in [(1000, false), (1500, true)] {
+            let mut window = Window::default();
+            let mut now = Instant::ORIGIN;
+            for _ in 0..PARTS {
+                now += timing.part;
+                window.add(now, Cause::Lost, Duration::from_millis(200));
+                window.add(now, Cause::Busy, Duration::from_millis(busy));
+            }
+            assert_eq!(window.is_failing(now, &timing), fails, "{busy}");
         }
     }
 
