@@ -164,7 +164,16 @@ impl Import {
             let report = |event: ImportEvent| io.emit(event.into());
             if check_room(source, &config.map, mode, check, report).await? {
                 // A primary may have been replaced meanwhile.
-                *source = open(io, seed.as_ref()).await?;
+                let measured = core::mem::replace(source, open(io, seed.as_ref()).await?);
+                if let (Some((before, _)), Some((now, _))) = (measured.servers(), source.servers())
+                    && before.origin().is_lost(&now.origin())
+                {
+                    return Err(
+                        "A server of the source has lost most of its keys, probably in a \
+                                restart. Nothing was copied"
+                            .into(),
+                    );
+                }
             }
         }
         Ok(Self {
