@@ -109,6 +109,7 @@ impl Writer {
         }
         if is_flushed && matches!(result, Err(Error::Refused(..) | Error::Full(..))) {
             found.has_missing |= self.lacks_any_key(source).await?;
+            self.check().await?;
         }
         let Differences { count, first, .. } = &found;
         if is_flushed && found.has_missing {
@@ -157,6 +158,12 @@ impl Writer {
             let replies = self.query(&Vec::from_iter(commands)).await?;
             let soon = self.latest_time() + EXPIRY_MARGIN;
             for (entry, reply) in entries.iter().zip(replies) {
+                if let Some(error) = reply.as_error() {
+                    return Err(Error::Unsuitable(format!(
+                        "The target may have been flushed, and refuses EXISTS: {}",
+                        error.escape_ascii()
+                    )));
+                }
                 if reply != Frame::Integer(1) && entry.expires.is_none_or(|time| time > soon.0) {
                     return Ok(true);
                 }
