@@ -131,7 +131,7 @@ fn truncated_rdb_fails_startup_with_file_name_and_offset() {
 }
 
 #[test]
-fn reset_empties_the_snapshot_after_dir_is_set_to_another_spelling() {
+fn reset_deletes_the_snapshot_after_dir_is_set_to_another_spelling() {
     let mut server = start(&[
         "--cluster-enabled",
         "yes",
@@ -148,7 +148,9 @@ fn reset_empties_the_snapshot_after_dir_is_set_to_another_spelling() {
     assert_eq!(client.text(&["CONFIG", "GET", "dir"]), dir);
     client.number(&["DEL", "a"]);
     client.ok(&["CLUSTER", "RESET"]);
-    client.wait_for_text(&["INFO", "persistence"], "rdb_changes_since_last_save:0");
+    wait_for("the snapshot to be deleted", || {
+        !server.file("dump.rdb").exists()
+    });
     server.kill();
     server.restart();
     assert_eq!(server.client().number(&["DBSIZE"]), 0);
