@@ -107,8 +107,16 @@ fn logins_denials_and_selected_commands_are_recorded_without_secrets_or_values()
 fn neither_a_replica_nor_a_script_can_hide_a_command() {
     let rules = "+@admin +function +eval";
     let server = Server::start(&["--audit-log", FILE, "--audit-commands", rules]);
-    let (mut client, address) = connect(server.port);
-    client.ask(&["EVAL", "return redis.error_reply('NOPERM made up')", "0"]);
+    // On a busy machine, any script can outlast its first time slice. It is then recorded as started.
+    let (mut client, address) = wait_long("a script that ends at once", || {
+        let (mut client, address) = connect(server.port);
+        client.ask(&["EVAL", "return redis.error_reply('NOPERM made up')", "0"]);
+        let is_own = |line: &Value| line["client"] == address;
+        let line = wait_long("its line", || {
+            lines(&server.file(FILE)).into_iter().find(is_own)
+        });
+        (line["result"] != "started").then_some((client, address))
+    });
     client.ok(&["FUNCTION", "FLUSH"]);
     let sent = ["PSYNC ? -1", "REPLCONF ACK 0", "CLUSTER LOCK RELEASE"];
     client.send(&sent.map(|it| request(&words(it))).concat());
