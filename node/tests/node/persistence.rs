@@ -131,7 +131,7 @@ fn truncated_rdb_fails_startup_with_file_name_and_offset() {
 }
 
 #[test]
-fn reset_deletes_the_snapshot_after_dir_is_set_to_another_spelling() {
+fn reset_empties_the_snapshot_after_dir_is_set_to_another_spelling() {
     let mut server = start(&[
         "--cluster-enabled",
         "yes",
@@ -148,8 +148,8 @@ fn reset_deletes_the_snapshot_after_dir_is_set_to_another_spelling() {
     assert_eq!(client.text(&["CONFIG", "GET", "dir"]), dir);
     client.number(&["DEL", "a"]);
     client.ok(&["CLUSTER", "RESET"]);
-    wait_for("the snapshot to be deleted", || {
-        !server.file("dump.rdb").exists()
+    wait_for("the second save", || {
+        server.log().matches("DB saved on disk").count() == 2
     });
     server.kill();
     server.restart();
