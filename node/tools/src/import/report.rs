@@ -46,7 +46,9 @@ impl Report {
     /// Passes the bar's counters to `console` if it prints JSON.
     pub(super) fn show_json(&self, console: &Console) {
         if let Some(bar) = self.bar.as_ref().filter(|_| console.is_json()) {
-            let (phase, keys, total) = (bar.message(), bar.position(), bar.length().unwrap_or(0));
+            let phase = bar.message();
+            let keys = bar.position();
+            let total = bar.length().unwrap_or(0);
             console.progress_with(
                 format!("{phase}: {keys} of {total} keys"),
                 json!({"phase": phase, "keys": keys, "total_keys": total}),

@@ -80,7 +80,8 @@ pub(super) fn open_file(path: &Path) -> Result<Source, String> {
 
 /// Returns the slots that `primary` serves in `map`.
 pub(super) fn slots_of(map: &SlotMap, primary: &Address) -> SlotSet {
-    let served = map.ranges().filter(|it| Address::from(it.1) == *primary);
+    let ranges = map.ranges();
+    let served = ranges.filter(|(_, owner)| Address::from(*owner) == *primary);
     served.map(|(range, _)| range).collect()
 }
 

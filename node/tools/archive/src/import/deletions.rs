@@ -157,8 +157,9 @@ async fn reconnect(io: &Io, servers: &Servers, node: &Address) -> Result<Connect
     let mut link = Connection::open_source(io, node);
     let now = link.request(&["INFO"]).await;
     let now = Info::from(&now.map_err(|failure| format!("{node}: {failure}"))?);
-    let before = servers.nodes().iter().filter(|it| it.0 == *node);
-    match Origin::of(before.map(|it| &it.1)).is_lost(&Origin::of([&now])) {
+    let nodes = servers.nodes().iter();
+    let before = nodes.filter_map(|(address, info)| (address == node).then_some(info));
+    match Origin::of(before).is_lost(&Origin::of([&now])) {
         true => Err(format!(
             "The source {node} has lost most of its keys, probably in a restart. The cluster keeps \
              their copies"

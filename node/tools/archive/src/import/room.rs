@@ -37,8 +37,8 @@ pub async fn check_room(
     let used = nodes.filter_map(|(_, info)| info.number::<u64>("used_memory"));
     // The margin spares the copy of a full server into an equal one.
     let estimate = used.fold(0, u64::saturating_add) / 5 * 4;
-    let fullest = source.databases().into_iter().max_by_key(|it| it.1);
-    let estimate = Demand::of(fullest.map_or(0, |it| it.0), estimate);
+    let fullest = source.databases().into_iter().max_by_key(|(_, keys)| *keys);
+    let estimate = Demand::of(fullest.map_or(0, |(db, _)| db), estimate);
     if check(estimate.mapped(target_of)).await.is_ok() {
         return Ok(false);
     }

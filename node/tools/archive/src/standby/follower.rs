@@ -536,7 +536,9 @@ impl<'a> Follower<'a> {
         place: Place,
         slots: &SlotSet,
     ) -> Result<bool> {
-        let (db, key, payload) = (record.db, record.arg(1), record.arg(3));
+        let db = record.db;
+        let key = record.arg(1);
+        let payload = record.arg(3);
         let slot = slot_of(self.target.unsharded, db, key);
         if !self.is_due(slot, place, slots) {
             return Ok(true);

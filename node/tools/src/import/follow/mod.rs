@@ -285,7 +285,8 @@ impl Follower<'_> {
         for &CopiedShard { slot, history, .. } in &self.histories {
             let primary = source.slots().primary(slot);
             let mut nodes = source.nodes().iter();
-            if let Some((node, info)) = nodes.find(|it| primary.is_none_or(|p| *p == it.0)) {
+            let owner = nodes.find(|(address, _)| primary.is_none_or(|owner| owner == address));
+            if let Some((node, info)) = owner {
                 // The slot may have moved to a shard with an earlier empty start of its own, which
                 // only the comparison of all shards can tell from a new one.
                 let history = History {
