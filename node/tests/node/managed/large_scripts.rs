@@ -4,7 +4,9 @@ use super::recommended::Recommended;
 use crate::harness::cluster::{Node, wait_long};
 use crate::harness::{Client, request};
 
-const BUDGET: usize = 256 << 20;
+/// A full node may rest at 96% of its budget. The other 4% of this one hold a copy of 10 MB.
+const BUDGET: usize = 320 << 20;
+const JOB_LEN: usize = 1000;
 const MOVE_JOBS: &str = "local moved = 0 \
                          while true do \
                              local job = redis.call('LPOP', KEYS[1]) \
@@ -40,7 +42,8 @@ fn wait_until_stored(cluster: &Recommended, primary: &mut Client) {
     }
 }
 
-/// Moves `jobs` jobs of 1 KB with one script, and checks the peak resident memory of each node.
+/// Moves `jobs` jobs with one script. Checks that each node stays within the budget, and never holds
+/// two copies of the script's writes.
 fn check_move(jobs: usize, is_full: bool) {
     // A replica that is writing a snapshot needs 4 MiB more, so no save point may start one by chance.
     let cluster = Recommended::found_with("", "save ''");
@@ -49,7 +52,7 @@ fn check_move(jobs: usize, is_full: bool) {
     }
     let primary = cluster.nodes.iter().find(|node| !node.is_replica());
     let mut client = primary.unwrap().client().long_timeout();
-    let value = "v".repeat(1000);
+    let value = "v".repeat(JOB_LEN);
     let push = |_| request(&["RPUSH", "{q}a", &value]);
     let set = |n| request(&["SET", &format!("key:{n}"), &value]);
     for first in (0..jobs).step_by(100) {
@@ -75,7 +78,7 @@ fn check_move(jobs: usize, is_full: bool) {
         assert_eq!(client.number(&["LLEN", "{q}a"]), 0);
         assert_eq!(client.number(&["LLEN", "{q}b"]), jobs as u64);
         assert!(
-            peak <= BUDGET,
+            peak <= BUDGET && peak - before < 2 * jobs * JOB_LEN,
             "the peak has grown from {before} to {peak} bytes"
         );
     }
