@@ -119,6 +119,9 @@ class Release:
     def pod_ids(self) -> list[str]:
         return [pod["metadata"]["uid"] for pod in self.pods()]
 
+    def claim_ids(self) -> list[str]:
+        return [claim["metadata"]["uid"] for claim in self.get(f"pvc {NODES}")["items"]]
+
     def connect(self, host: str, port: int, **login: Any) -> redis.Redis:
         options = {"socket_timeout": 30, "socket_connect_timeout": 1} | self.login | login
         return redis.Redis(host, port, protocol=2, retry=Retry(NoBackoff(), 0), **options)

@@ -19,8 +19,6 @@ NEW_CREDENTIALS = (
 )
 SMALL = "nodes=3,auth.password=first,preStopSeconds=2"
 TYPO = "config='maxmemory-polcy allkeys-lru'"
-# A release whose hook compared two renderings of the chart.
-EARLIER_COMMIT = "40ea5f79"
 
 
 def fill(release: Release) -> dict[str, bytes]:
@@ -359,17 +357,19 @@ def restores(release: Release) -> None:
     check_data(release, data)
 
 
-def earlier(release: Release) -> None:
-    """Upgrades a release of an earlier chart, and rolls it back."""
+def upgrade_from(commit: str, release: Release) -> None:
+    """Upgrades a release of the chart of an earlier commit, and rolls it back."""
     release.login["password"] = "first"
     with tempfile.TemporaryDirectory() as chart:
-        tree = f"{EARLIER_COMMIT}:{CHART.relative_to(ROOT)}"
+        tree = f"{commit}:{CHART.relative_to(ROOT)}"
         run(f"git -C {ROOT} archive --output {chart}/files.tar {tree}")
         run(f"tar -C {chart} -xf {chart}/files.tar")
         release.install(f"{SMALL},auth.clusterSecret={OLD_SECRET}", Path(chart))
     release.wait_for_layout(3, 1)
+    claims = release.claim_ids()
     with release.writing("upgrade the chart"):
         release.upgrade(f"autopilot.grace=300,{NEW_CREDENTIALS}")
+    assert release.claim_ids() == claims
     assert str(release.autopilot()["grace"]) == "300" and release.accepts("second") == {True}
     with release.writing("roll back to the earlier chart"):
         release.helm("rollback shoal")
@@ -378,10 +378,19 @@ def earlier(release: Release) -> None:
     check_secret(release, OLD_SECRET, NEW_SECRET)
 
 
+def earlier(release: Release) -> None:
+    """The hook of this chart compared two of its renderings."""
+    upgrade_from("40ea5f79", release)
+
+
+def previous(release: Release) -> None:
+    upgrade_from("4e7569d1", release)
+
+
 SCENARIOS = {
     it.__name__: it
     for it in (synchronous, limits, secrets, standby)
-    + (mistakes, repair, interrupted, restores, earlier)
+    + (mistakes, repair, interrupted, restores, earlier, previous)
 }
 
 
