@@ -48,8 +48,6 @@ use writer::Writer;
 
 /// The time after which a command fails, and after which any member aborts the enabling of a record.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// The number of node timeouts for which a quarantined primary waits for a replica to take over.
-const ELECTION_TIMEOUTS: u32 = 2;
 
 /// The reason why the cluster record in nodes.conf cannot be read.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
@@ -256,7 +254,7 @@ impl Voters {
     }
 
     pub(crate) fn is_quarantined(&self, node: NodeId) -> bool {
-        self.verdicts.quarantined_since(node).is_some()
+        self.verdicts.is_quarantined(node)
     }
 
     /// Returns whether an earlier process of this node has won its last promotion. That process may
@@ -278,9 +276,7 @@ impl Voters {
     /// Returns whether this node leaves the election to its replicas, because the voters have just
     /// quarantined it. Writes that it accepted meanwhile could be lost, unless they are synchronous.
     fn gives_way(&self, now: Instant, gossip: &Gossip) -> bool {
-        let since = self.verdicts.quarantined_since(gossip.my_id());
-        let patience = gossip.config().node_timeout * ELECTION_TIMEOUTS;
-        !self.is_synchronous() && since.is_some_and(|since| now.since(since) < patience)
+        !self.is_synchronous() && self.verdicts.expects_election(now, gossip)
     }
 
     /// Proposes the fence that confirms this primary, once that has a chance. `is_stuck` states that

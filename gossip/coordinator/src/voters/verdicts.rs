@@ -15,6 +15,18 @@ use shoal_slots::{Instant, NodeId};
 const FORMAT: u8 = 0x81;
 /// The number of times that a verdict is sent per node timeout, after which it expires.
 const REPEATS: u32 = 10;
+/// The number of node timeouts for which a quarantined primary waits for a replica to take over.
+const ELECTION_TIMEOUTS: u32 = 2;
+
+/// The time in which this node may be flagged FAIL because of a quarantine.
+#[derive(Clone, Copy, Debug)]
+struct Flagged {
+    /// The time at which this node has learned of the quarantine.
+    since: Instant,
+    /// Half a node timeout after the end of the quarantine. A replica keeps the flag until this node's
+    /// next PONG, and may start an election meanwhile.
+    until: Instant,
+}
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Verdicts {
@@ -24,15 +36,21 @@ pub(super) struct Verdicts {
     sent: Option<(NodeId, Instant)>,
     /// The member that each other voter has quarantined, and the time of that verdict's arrival.
     received: BTreeMap<NodeId, (NodeId, Instant)>,
-    /// The member that a majority has quarantined, and the time since which this node knows that.
-    agreed: Option<(NodeId, Instant)>,
+    /// The member that a majority has quarantined.
+    agreed: Option<NodeId>,
+    flagged: Option<Flagged>,
 }
 
 impl Verdicts {
-    /// Returns the time since which a majority of the voters have quarantined `node`.
-    pub(super) fn quarantined_since(&self, node: NodeId) -> Option<Instant> {
-        let (member, since) = self.agreed?;
-        (member == node).then_some(since)
+    /// Returns whether a majority of the voters have quarantined `node`.
+    pub(super) fn is_quarantined(&self, node: NodeId) -> bool {
+        self.agreed == Some(node)
+    }
+
+    /// Returns whether a replica may be about to replace this node because of a quarantine.
+    pub(super) fn expects_election(&self, now: Instant, gossip: &Gossip) -> bool {
+        let patience = gossip.config().node_timeout * ELECTION_TIMEOUTS;
+        (self.flagged).is_some_and(|flagged| now.since(flagged.since) < patience)
     }
 
     /// Returns whether any voter has quarantined `node`.
@@ -71,9 +89,16 @@ impl Verdicts {
         let received = self.received.values().map(|(member, _)| *member);
         let all = received.chain(verdict);
         let count = |member: &NodeId| all.clone().filter(|other| other == member).count();
-        let agreed = all.clone().find(|member| count(member) >= gossip.quorum());
-        self.agreed = agreed.map(|member| (member, self.quarantined_since(member).unwrap_or(now)));
-        gossip.set_quarantined(self.own.or(agreed));
+        self.agreed = all.clone().find(|member| count(member) >= gossip.quorum());
+        gossip.set_quarantined(self.own.or(self.agreed));
+
+        if self.is_quarantined(me) {
+            let since = self.flagged.map_or(now, |flagged| flagged.since);
+            let until = now + timeout / 2;
+            self.flagged = Some(Flagged { since, until });
+        } else {
+            self.flagged.take_if(|flagged| flagged.until <= now);
+        }
     }
 }
 

@@ -181,6 +181,7 @@ impl SentinelAgent {
         };
         status.is_electable = has_data
             && !gossip.has_foreign_data()
+            && !coordinator.is_quarantined()
             && coordinator.last_refusal() != Some(ElectionError::NotInSyncSet);
         status.priority = config.replica_priority();
         status.is_announced = config.replica_announced();

@@ -146,11 +146,14 @@ fn give_way(plane: &mut DataPlane, replicas: &[ReplicaKey], majority: &[ReplicaK
         return;
     }
     let primary = &plane.replication.primary;
-    let mut candidates = majority
+    let candidates = majority
         .iter()
-        .filter(|replica| !primary.declines_failover(**replica));
+        .filter(|replica| !primary.declines_failover(**replica))
+        .filter_map(|replica| Some((*replica, primary.replica(*replica)?.node_id?)));
+    // A quarantined replica is the last choice, because the voters would replace it too.
+    let view = &plane.env.view;
     let successor =
-        candidates.find_map(|replica| Some((*replica, primary.replica(*replica)?.node_id?)));
+        candidates.min_by_key(|(_, id)| view.find(id).is_some_and(|(_, node)| node.failing));
     if let Some((replica, id)) = successor {
         let name = name_of(plane, replica);
         let (stream, primary) = (

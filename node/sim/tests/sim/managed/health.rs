@@ -7,7 +7,7 @@ use shoal_sim::{Connection, HostId, Loss, World};
 use super::autopilot::{await_idle, shards, share, sizes};
 use super::broken_machine::{RECOMMENDED, SYNCHRONOUS, increment, recommended};
 use super::login::log_in;
-use super::{SECRET, field, founded, text, wait_for};
+use super::{SECRET, field, founded, text, text_on, wait_for};
 use crate::set_aside::files;
 use crate::support::WorldExt;
 
@@ -186,6 +186,114 @@ fn slow_disk_under_overlapping_writes_is_not_taken_for_the_network() {
     }
 }
 
+fn is_quarantined(world: &mut World, host: HostId) -> bool {
+    (world.info_field(host, "cluster", "cluster_quarantined")).is_some()
+}
+
+/// Sends `INCR n` every 5 ms for `millis`, and returns the last value that was acknowledged.
+fn increment_rapidly(world: &mut World, client: Connection, millis: u64) -> Option<u64> {
+    let mut acknowledged = None;
+    for _ in 0..millis / 5 {
+        world.send(client, b"INCR n\r\n");
+        world.advance_ms(5);
+        let replies = world.read(client);
+        let values = replies
+            .lines()
+            .filter_map(|line| line.strip_prefix(':')?.parse().ok());
+        acknowledged = values.max().or(acknowledged);
+    }
+    acknowledged
+}
+
+/// Starves `host` until it knows that it is quarantined.
+fn quarantine(world: &mut World, host: HostId) {
+    let deadline = world.elapsed() + Duration::from_millis(2 * RECOVERY_MS);
+    let mut writer = Writer::default();
+    while !has_quarantined(world) {
+        assert!(world.elapsed() < deadline, "{}", world.log());
+        writer.run(world, STEP_MS, starve(host, 600, 800));
+    }
+    world.resume_process(host).unwrap();
+    await_quarantine(world, host, true);
+}
+
+/// Runs until `host` has learned of the start or the end of its quarantine.
+fn await_quarantine(world: &mut World, host: HostId, is_on: bool) {
+    let deadline = world.elapsed() + Duration::from_secs(5);
+    while is_quarantined(world, host) != is_on {
+        assert!(world.elapsed() < deadline, "{}", world.log());
+        world.advance_ms(5);
+    }
+}
+
+/// Sets whether a replica declines failovers. If all do, the voters end the primary's quarantine.
+fn set_no_failover(world: &mut World, replica: HostId, value: &str) {
+    let set = ["CONFIG", "SET", "cluster-replica-no-failover", value];
+    assert_eq!(text(world, replica, &set), "OK");
+}
+
+#[test]
+fn primary_accepts_no_write_while_its_fail_flag_outlasts_the_quarantine() {
+    let (mut world, [primary, late, other]) = recommended("");
+    quarantine(&mut world, primary);
+    // This replica is late to receive both the primary's PONG and its writes.
+    (world.network_mut()).slow_down(primary, late, Duration::from_millis(1800));
+    for replica in [late, other] {
+        set_no_failover(&mut world, replica, "yes");
+    }
+    await_quarantine(&mut world, primary, false);
+    let client = world.client(primary);
+    let before = increment_rapidly(&mut world, client, 300);
+    set_no_failover(&mut world, late, "no");
+    let acknowledged = increment_rapidly(&mut world, client, 300).or(before);
+    world.wait_for(RECOVERY_MS, |world| world.is_primary(late));
+    world.network_mut().slow_down(primary, late, Duration::ZERO);
+    world.wait_for(RECOVERY_MS, |world| !world.is_primary(primary));
+    let next = increment(&mut world);
+    assert!(next > acknowledged, "{next:?}\n{}", world.log());
+    assert!(files(&world, primary).is_empty(), "{}", world.log());
+}
+
+#[test]
+fn primary_serves_soon_after_a_quarantine_without_a_failover() {
+    let (mut world, [primary, one, other]) = recommended("");
+    quarantine(&mut world, primary);
+    for replica in [one, other] {
+        set_no_failover(&mut world, replica, "yes");
+    }
+    await_quarantine(&mut world, primary, false);
+    world.advance_ms(3000);
+    assert!(increment(&mut world).is_some(), "{}", world.log());
+    assert_eq!(world.owner_of(b"n"), Some(primary));
+}
+
+#[test]
+fn outvoted_primary_hands_over_to_the_replica_that_is_not_quarantined() {
+    for [starved, healthy] in [[1, 2], [2, 1]] {
+        let (mut world, shard) = recommended("");
+        quarantine(&mut world, shard[starved]);
+        world.advance_ms(1100);
+        let before = epoch(&mut world, shard[healthy]);
+        world.corrupt_memory(shard[0], &["SET", "wrong", "value"]);
+        let compare = ["REPLCONF", "COMPARE", "NOW"];
+        assert_eq!(text(&mut world, shard[0], &compare), "OK");
+        world.wait_for(5000, |world| world.is_primary(shard[healthy]));
+        assert_eq!(epoch(&mut world, shard[healthy]), before + 1);
+    }
+}
+
+#[test]
+fn sentinel_failover_skips_a_quarantined_replica() {
+    let (mut world, [_, starved, healthy]) = recommended("sentinel-port 26379\n");
+    quarantine(&mut world, starved);
+    let before = epoch(&mut world, healthy);
+    let client = world.connect_sentinel(starved).unwrap();
+    let failover = ["SENTINEL", "FAILOVER", "mymaster"];
+    assert_eq!(text_on(&mut world, client, &failover), "OK");
+    world.wait_for(5000, |world| world.is_primary(healthy));
+    assert_eq!(epoch(&mut world, healthy), before + 1);
+}
+
 #[test]
 fn quarantined_primary_accepts_no_write_that_its_successor_lacks() {
     let (mut world, [primary, one, other]) = recommended("");
@@ -196,16 +304,11 @@ fn quarantined_primary_accepts_no_write_that_its_successor_lacks() {
     }
     // The disk also delays the news of the successor.
     world.slow_down_disk(primary, Duration::from_millis(2200));
-    let (client, mut acknowledged) = (world.client(primary), 0);
-    for _ in 0..4000 {
-        world.send(client, b"INCR n\r\n");
-        world.advance_ms(5);
-        let replies = world.read(client);
-        acknowledged += replies.lines().filter(|line| line.starts_with(':')).count() as u64;
-    }
+    let client = world.client(primary);
+    let acknowledged = increment_rapidly(&mut world, client, 20_000);
     assert_ne!(world.owner_of(b"n"), Some(primary));
     assert!(
-        increment(&mut world) > Some(acknowledged),
+        acknowledged.is_some() && increment(&mut world) > acknowledged,
         "{}",
         world.log()
     );
@@ -237,16 +340,12 @@ fn slow_replica_leaves_the_sync_set_and_returns_after_its_repair() {
         world.log()
     );
     assert_eq!(size(&mut world), "2");
-    let is_quarantined =
-        |world: &mut World| world.info_field(slow, "cluster", "cluster_quarantined");
     world.slow_down_disk(slow, Duration::ZERO);
     writer.run(&mut world, 1000, no_fault);
-    assert!(is_quarantined(&mut world).is_some());
+    assert!(is_quarantined(&mut world, slow));
     writer.run(&mut world, 12_000, no_fault);
-    assert_eq!(
-        (&*size(&mut world), is_quarantined(&mut world)),
-        ("3", None)
-    );
+    assert_eq!(size(&mut world), "3");
+    assert!(!is_quarantined(&mut world, slow));
 }
 
 #[test]
