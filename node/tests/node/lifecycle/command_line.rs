@@ -1,7 +1,7 @@
 //! Help, suggestions, completions and exit codes.
 
 use super::run;
-use crate::harness::{self, expect_success, free_port, shoal};
+use crate::harness::{self, Server, expect_success, free_port, shoal};
 
 fn exit_code(args: &[&str]) -> Option<i32> {
     harness::run(&shoal(), args).status.code()
@@ -75,6 +75,46 @@ fn list_of_nodes_works_while_the_first_is_down() {
     let running = format!("{},{}", nodes[0].address(), nodes[1].address());
     assert_eq!(exit_code(&["ping", &running]), Some(0));
     assert_eq!(exit_code(&["ping", &list]), Some(1));
+}
+
+#[test]
+fn restore_and_import_take_lists_of_nodes() {
+    let source = Server::start(&[]);
+    source.client().ok(&["SET", "key", "backed up"]);
+    let sources = format!("{},{}", free_port(), source.port);
+    let nodes = crate::managed::founded(3, &[]);
+    let targets = format!("{},{}", free_port(), nodes[0].address());
+    let home = tempfile::tempdir().unwrap();
+    let [backup, state] = ["backup", "state"].map(|name| home.path().join(name));
+    let [backup, state] = [&backup, &state].map(|path| path.to_str().unwrap());
+    let has_value = |value| nodes.iter().any(|node| node.text(&["GET", "key"]) == value);
+
+    expect_success(run(&["backup", &sources, backup, "--yes"]));
+    expect_success(run(&["restore", backup, &targets, "--yes"]));
+    assert!(has_value("backed up"));
+
+    source.client().ok(&["SET", "key", "imported"]);
+    expect_success(run(&[
+        "import",
+        &sources,
+        &targets,
+        "--replace",
+        "--state",
+        state,
+    ]));
+    assert!(has_value("imported"));
+
+    source.client().ok(&["SET", "key", "followed"]);
+    let follow = [
+        "import",
+        &sources,
+        &targets,
+        "--follow",
+        "--flush",
+        "--auto-cut-over",
+    ];
+    expect_success(run(&follow));
+    assert!(has_value("followed"));
 }
 
 #[test]

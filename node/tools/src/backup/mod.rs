@@ -142,8 +142,7 @@ async fn back_up(options: &Options, console: &Console) -> Result<String, String>
         return inspect::run(&Store::open(location)?, mode, console).await;
     };
     let access = options.login.prepare(nodes.first())?;
-    let mut source = nodes.first().clone();
-    source.address = nodes.choose(&access).await.clone();
+    let source = nodes.choose_endpoint(&access).await.clone();
     let lookup = Lookup {
         options: &options.sentinel,
         source: &source,

@@ -29,7 +29,7 @@ use shoal_archive::writer::Demand;
 use crate::console::{Console, ConsoleOptions};
 use crate::extensions::extensions;
 use crate::remote::sentinels::{Lookup, SentinelOptions};
-use crate::remote::{Address, Endpoint, Login, SourceLogin};
+use crate::remote::{Address, Endpoint, Endpoints, Login, SourceLogin};
 use crate::terminal;
 use cut_over_record::CutOverRecord;
 use report::Report;
@@ -56,7 +56,7 @@ pub(crate) struct Options {
     /// file.
     source: String,
     /// Any node of the target cluster.
-    target: Endpoint,
+    target: Endpoints,
     /// State file for resuming an interrupted import [default: a file in ~/.local/state/shoal].
     #[arg(long, value_name = "FILE")]
     state: Option<PathBuf>,
@@ -191,8 +191,9 @@ async fn import(
     console: &Console,
     has_switched: &Cell<bool>,
 ) -> Result<String, String> {
-    let address = &options.target.address;
-    let (text, access) = (&options.source, options.login.prepare(&options.target)?);
+    let text = &options.source;
+    let access = options.login.prepare(options.target.first())?;
+    let address = options.target.choose(&access).await;
     let is_file = source::is_file(text);
     let mut target = Target::open_for(access, address.clone(), is_file).await?;
     let (mut source, seed, name) = if is_file {
@@ -200,17 +201,20 @@ async fn import(
         let name = std::fs::canonicalize(text).map_or(text.clone(), |it| it.display().to_string());
         (source::open_file(text.as_ref())?, None, name)
     } else {
-        let endpoint: Endpoint = text.parse()?;
-        let access = (options.source_login).prepare(&endpoint, &options.login, &options.target)?;
+        let prepare = |source: &Endpoint| {
+            (options.source_login).prepare(source, &options.login, options.target.first())
+        };
+        let endpoints: Endpoints = text.parse()?;
+        let access = prepare(endpoints.first())?;
+        let endpoint = endpoints.choose_endpoint(&access).await;
         // A URL can contain a password, which must not become part of a file name.
         let name = match text.contains("://") {
             true => endpoint.address.to_string(),
             false => text.clone(),
         };
-        let prepare = |it: &_| (options.source_login).prepare(it, &options.login, &options.target);
         let lookup = Lookup {
             options: &options.sentinel,
-            source: &endpoint,
+            source: endpoint,
             access: &access,
             prepare: &prepare,
         };
@@ -223,7 +227,7 @@ async fn import(
                 format!("{name}/{}", found.name),
                 Seed::Sentinels(Box::new(found)),
             ),
-            None => (name, Seed::Node(endpoint.address)),
+            None => (name, Seed::Node(endpoint.address.clone())),
         };
         let is_unidentified = matches!(seed, Seed::Node(_));
         let source = seed.open(access).await.map_err(|why| {
@@ -250,15 +254,26 @@ async fn import(
         };
         let show = |event: ImportEvent| report.handle(event.into());
         check_room(&mut source, &config.map, config.databases, check, show).await?;
-        return follow::run(options, &source, seed, target, console, has_switched).await;
+        return follow::run(
+            options,
+            &source,
+            seed,
+            target,
+            address,
+            console,
+            has_switched,
+        )
+        .await;
     }
     if let Some(warning) = CutOverRecord::of(&mut target).await?.warning() {
         console.warn(&warning);
     }
-    let default_state = || StateFiles::default_path(&name, &address.to_string());
+    // An import must resume through any node of the list.
+    let target_name = options.target.to_string();
+    let default_state = || StateFiles::default_path(&name, &target_name);
     let state = options.state.clone().unwrap_or_else(default_state);
     let mut config = options.conflicts.config(address)?;
-    config.name = format!("{name} {address}");
+    config.name = format!("{name} {target_name}");
     let mut runner = Runner::prepare(config, state, source, seed, target, console).await?;
     terminal::interruptible(STOPPED, runner.run(|_| {})).await?;
     if is_file {

@@ -20,7 +20,7 @@ use crate::backup::copies::DISPUTED;
 use crate::backup::manifest::Manifest;
 use crate::backup::retention;
 use crate::console::{Console, ConsoleOptions, PlanStep};
-use crate::remote::{Access, Address, Deployment, Endpoint, Login};
+use crate::remote::{Access, Address, Deployment, Endpoints, Login};
 use crate::store::Store;
 use crate::terminal::{interruptible, options, plural};
 
@@ -31,8 +31,8 @@ pub(crate) struct Options {
     /// A directory or s3://BUCKET/PREFIX that 'shoal backup' has written.
     dest: PathBuf,
     /// Any member of a cluster, or a standalone server.
-    node: Endpoint,
-    /// With --follow or --promote, further nodes of the standby, in case NODE is down.
+    node: Endpoints,
+    /// With --follow or --promote, further nodes of the standby, as if they followed NODE with commas.
     #[arg(value_name = "OTHER_NODE", requires = "standby")]
     other_nodes: Vec<Address>,
     #[command(flatten)]
@@ -102,8 +102,12 @@ pub(crate) fn main() -> ExitCode {
     let (options, exit_code) = (options::<Options>(), Cell::new(None));
     let (mode, Conflicts { replace, keep, .. }) = (&options.archive, options.conflicts.clone());
     let code = options.console.run(async |console| {
-        let session = || Session::new(&options.dest, &options.node, &options.login, console);
-        let others = &options.other_nodes;
+        let access = options.login.prepare(options.node.first())?;
+        let node = options.node.choose_endpoint(&access).await;
+        let session = || Session::new(&options.dest, node, &options.login, console);
+        let listed = options.node.iter().map(|listed| &listed.address);
+        let listed = listed.filter(|address| **address != node.address);
+        let others = &Vec::from_iter(listed.chain(&options.other_nodes).cloned());
         match mode.until {
             Some(until) => {
                 let scope = archive::restore::Scope {
@@ -131,22 +135,26 @@ pub(crate) fn main() -> ExitCode {
                 (config.force, config.must_compare) = (mode.force, mode.compare);
                 standby::promote(&session, config).await
             }
-            None => restore(&options, console).await,
+            None => restore(&options, access, &node.address, console).await,
         }
     });
     exit_code.get().unwrap_or(code)
 }
 
-async fn restore(options: &Options, console: &Console) -> Result<String, String> {
-    let (store, address) = (&Store::open(&options.dest)?, &options.node.address);
+async fn restore(
+    options: &Options,
+    access: Access,
+    address: &Address,
+    console: &Console,
+) -> Result<String, String> {
+    let store = &Store::open(&options.dest)?;
     // `shoal backup --keep` does not delete a locked backup.
     let dir = store.path().and_then(|dir| File::open(dir).ok());
     let _lock = dir.inspect(|handle| drop(handle.try_lock_shared()));
     // The newest backup is only named, because it can be of another source, or from after a loss.
     let manifest = Manifest::read_or_suggest(store, || retention::newest(store))?;
     let settings = options.selection.read(&manifest, store)?;
-    let access =
-        (options.selection).extend_access(options.login.prepare(&options.node)?, &settings);
+    let access = options.selection.extend_access(access, &settings);
     let deployment = Deployment::find(&access, address).await?;
     if deployment.is_replica() {
         return Err(format!("{address} is a replica. Specify its primary"));
@@ -154,7 +162,7 @@ async fn restore(options: &Options, console: &Console) -> Result<String, String>
     let (mut steps, mut warnings, mut copy) = (Vec::new(), Vec::new(), None);
     if !options.skip_data {
         let (source, state, target) =
-            open(options, store, &manifest, &access, &deployment, console).await?;
+            open(address, store, &manifest, &access, &deployment, console).await?;
         let (keys, created) = (plural(source.key_count(), "key", "keys"), &manifest.created);
         warnings.extend_from_slice(source.warnings());
         let config = options.conflicts.config(address)?;
@@ -199,14 +207,13 @@ async fn restore(options: &Options, console: &Console) -> Result<String, String>
 
 /// Verifies the backup's data. Returns it with the path of the state file, and the target.
 async fn open(
-    options: &Options,
+    address: &Address,
     store: &Store,
     manifest: &Manifest,
     access: &Access,
     deployment: &Deployment,
     console: &Console,
 ) -> Result<(Source, PathBuf, Target), String> {
-    let address = &options.node.address;
     // The saved progress must apply neither to another backup in the same directory, nor to another
     // cluster at the same address.
     let (target, id) = match deployment {

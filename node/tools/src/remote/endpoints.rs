@@ -19,20 +19,25 @@ impl Endpoints {
         self.0.iter()
     }
 
-    /// Returns the first address whose node is up and has finished loading. If there is none,
-    /// returns the very first, so that its use yields the error.
+    /// Returns the address of [`Self::choose_endpoint`].
     pub(crate) async fn choose(&self, access: &Access) -> &Address {
+        &self.choose_endpoint(access).await.address
+    }
+
+    /// Returns the first endpoint whose node is up and has finished loading. If there is none,
+    /// returns the very first, so that its use yields the error.
+    pub(crate) async fn choose_endpoint(&self, access: &Access) -> &Endpoint {
         if self.0.len() > 1 {
-            for Endpoint { address, .. } in &self.0 {
-                match ping(access, address).await {
+            for endpoint in &self.0 {
+                match ping(access, &endpoint.address).await {
                     Err(Failure::Unreachable(_)) => {}
                     Err(failure) if failure.is("LOADING") => {}
                     // The other nodes would refuse a wrong login too.
-                    _ => return address,
+                    _ => return endpoint,
                 }
             }
         }
-        &self.first().address
+        self.first()
     }
 }
 

@@ -96,6 +96,7 @@ pub(super) async fn run(
     source: &Source,
     seed: Option<Seed>,
     mut target: Target,
+    target_address: &Address,
     console: &Console,
     has_switched: &Cell<bool>,
 ) -> Result<String, String> {
@@ -131,7 +132,8 @@ pub(super) async fn run(
         source_nodes: [vec![seed], members(servers.slots())].concat(),
         sentinels,
         target: target.access().clone(),
-        target_nodes: vec![options.target.address.clone()],
+        first_target_node: target_address.clone(),
+        target_nodes: vec![target_address.clone()],
         target_ids: BTreeSet::new(),
         enabled: EnabledNodes::default(),
         histories: Vec::new(),
@@ -207,6 +209,8 @@ struct Follower<'a> {
     /// Present if Sentinels monitor the source.
     sentinels: Option<Sentinels>,
     target: Access,
+    /// The node of the command line through which the import has started.
+    first_target_node: Address,
     /// The known nodes of the target, starting with the one to connect to. Never empty.
     target_nodes: Vec<Address>,
     target_ids: BTreeSet<NodeId>,
@@ -273,7 +277,7 @@ impl Follower<'_> {
         let target = Target::open(self.target.with_setup(IMPORT_SOURCE), seed.clone()).await?;
         let ids = BTreeSet::from_iter(target.writer().member_ids());
         // Another cluster may have taken the address of a dead member.
-        if *seed != self.options.target.address && ids.is_disjoint(&self.target_ids) {
+        if *seed != self.first_target_node && ids.is_disjoint(&self.target_ids) {
             return Err(format!("{seed} is no longer a member of the target"));
         }
         self.target_ids = ids;
