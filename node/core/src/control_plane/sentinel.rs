@@ -25,6 +25,7 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 const IN_PROGRESS: &str = "INPROG Failover already in progress";
 const NO_REPLICA: &str = "NOGOODSLAVE No suitable replica to promote";
 const NO_PRIMARY: &str = "NOGOODPRIMARY The primary is down, so it cannot coordinate a failover";
+const QUARANTINED: &str = "ERR This node is quarantined. Send the command to another one";
 
 #[derive(Debug)]
 pub(super) struct SentinelAgent {
@@ -74,6 +75,10 @@ impl SentinelAgent {
         let primary = primary(gossip).ok_or(NO_REPLICA)?;
         if running_requests(gossip).next().is_some() {
             return Err(IN_PROGRESS.into());
+        }
+        // The other nodes ignore the request of a node that is flagged FAIL.
+        if coordinator.is_quarantined() {
+            return Err(QUARANTINED.into());
         }
         if is_coordinated && !primary.is_alive() {
             return Err(NO_PRIMARY.into());
@@ -181,7 +186,6 @@ impl SentinelAgent {
         };
         status.is_electable = has_data
             && !gossip.has_foreign_data()
-            && !coordinator.is_quarantined()
             && coordinator.last_refusal() != Some(ElectionError::NotInSyncSet);
         status.priority = config.replica_priority();
         status.is_announced = config.replica_announced();

@@ -205,8 +205,16 @@ fn increment_rapidly(world: &mut World, client: Connection, millis: u64) -> Opti
     acknowledged
 }
 
-/// Starves `host` until it knows that it is quarantined.
-fn quarantine(world: &mut World, host: HostId) {
+/// Starves a replica for long enough to quarantine it, and lets it catch up.
+fn quarantine_replica(world: &mut World, host: HostId) {
+    Writer::default().run(world, RECOVERY_MS, starve(host, 600, 800));
+    world.resume_process(host).unwrap();
+    world.advance_ms(1100);
+    assert!(is_quarantined(world, host), "{}", world.log());
+}
+
+/// Starves a primary until it knows that it is quarantined. No election has started by then.
+fn quarantine_primary(world: &mut World, host: HostId) {
     let deadline = world.elapsed() + Duration::from_millis(2 * RECOVERY_MS);
     let mut writer = Writer::default();
     while !has_quarantined(world) {
@@ -235,7 +243,7 @@ fn set_no_failover(world: &mut World, replica: HostId, value: &str) {
 #[test]
 fn primary_accepts_no_write_while_its_fail_flag_outlasts_the_quarantine() {
     let (mut world, [primary, late, other]) = recommended("");
-    quarantine(&mut world, primary);
+    quarantine_primary(&mut world, primary);
     // This replica is late to receive both the primary's PONG and its writes.
     (world.network_mut()).slow_down(primary, late, Duration::from_millis(1800));
     for replica in [late, other] {
@@ -257,7 +265,7 @@ fn primary_accepts_no_write_while_its_fail_flag_outlasts_the_quarantine() {
 #[test]
 fn primary_serves_soon_after_a_quarantine_without_a_failover() {
     let (mut world, [primary, one, other]) = recommended("");
-    quarantine(&mut world, primary);
+    quarantine_primary(&mut world, primary);
     for replica in [one, other] {
         set_no_failover(&mut world, replica, "yes");
     }
@@ -271,8 +279,7 @@ fn primary_serves_soon_after_a_quarantine_without_a_failover() {
 fn outvoted_primary_hands_over_to_the_replica_that_is_not_quarantined() {
     for [starved, healthy] in [[1, 2], [2, 1]] {
         let (mut world, shard) = recommended("");
-        quarantine(&mut world, shard[starved]);
-        world.advance_ms(1100);
+        quarantine_replica(&mut world, shard[starved]);
         let before = epoch(&mut world, shard[healthy]);
         world.corrupt_memory(shard[0], &["SET", "wrong", "value"]);
         let compare = ["REPLCONF", "COMPARE", "NOW"];
@@ -284,12 +291,14 @@ fn outvoted_primary_hands_over_to_the_replica_that_is_not_quarantined() {
 
 #[test]
 fn sentinel_failover_skips_a_quarantined_replica() {
-    let (mut world, [_, starved, healthy]) = recommended("sentinel-port 26379\n");
-    quarantine(&mut world, starved);
+    let (mut world, [primary, starved, healthy]) = recommended("sentinel-port 26379\n");
+    quarantine_replica(&mut world, starved);
     let before = epoch(&mut world, healthy);
-    let client = world.connect_sentinel(starved).unwrap();
-    let failover = ["SENTINEL", "FAILOVER", "mymaster"];
-    assert_eq!(text_on(&mut world, client, &failover), "OK");
+    for (host, expected) in [(starved, "is quarantined"), (primary, "OK")] {
+        let client = world.connect_sentinel(host).unwrap();
+        let reply = text_on(&mut world, client, &["SENTINEL", "FAILOVER", "mymaster"]);
+        assert!(reply.contains(expected), "{reply}");
+    }
     world.wait_for(5000, |world| world.is_primary(healthy));
     assert_eq!(epoch(&mut world, healthy), before + 1);
 }
@@ -365,9 +374,7 @@ fn quarantined_replica_refuses_a_planned_failover() {
 fn stopping_primary_hands_over_to_the_replica_that_is_not_quarantined() {
     for [starved, healthy] in [[1, 2], [2, 1]] {
         let (mut world, shard) = recommended("");
-        Writer::default().run(&mut world, RECOVERY_MS, starve(shard[starved], 600, 800));
-        world.resume_process(shard[starved]).unwrap();
-        world.advance_ms(1100);
+        quarantine_replica(&mut world, shard[starved]);
         let before = epoch(&mut world, shard[healthy]);
         let client = world.client(shard[0]);
         world.send(client, b"SHUTDOWN FAILOVER\r\n");
