@@ -109,6 +109,10 @@ impl ConfigFile {
     /// Loads the file as a start would, without changing anything. The certificates of `checked` are
     /// known to be usable.
     fn load(&self, host: &mut Rereader, checked: Option<&Config>) -> Result<Config, String> {
+        host.has_met_pipe = is_pipe(&self.path);
+        if host.has_met_pipe {
+            return Err("it is a pipe".into());
+        }
         let text = std::fs::read(&self.path)
             .map_err(|error| format!("it cannot be read ({})", error_text(&error)))?;
         let mut config = Config::new();
@@ -125,7 +129,12 @@ impl ConfigFile {
         let audit_log = config
             .read(options::AUDIT_LOG)
             .filter(|name| name != "stdout");
-        for (option, name) in [("logfile", config.logfile()), ("audit-log", audit_log)] {
+        let created = [
+            ("logfile", config.logfile()),
+            ("audit-log", audit_log),
+            ("unixsocket", config.unixsocket()),
+        ];
+        for (option, name) in created {
             name.map_or(Ok(()), |name| check_writable(option, &dir.join(name)))?;
         }
         if checked != Some(&config) && !reads_tls_from_pipe(&config, &dir) {

@@ -18,6 +18,23 @@ fn await_finding(node: &Node, part: &str) -> String {
 }
 
 #[test]
+fn fewer_databases_are_a_problem_only_if_keys_need_them() {
+    let nodes = founded(3, &["cluster-databases 16"]);
+    for node in &nodes {
+        let text = fs::read_to_string(node.file("redis.conf")).unwrap();
+        fs::write(node.file("redis.conf"), text + "\ncluster-databases 10\n").unwrap();
+    }
+    await_finding(&nodes[0], "would change cluster-databases");
+    for node in &nodes {
+        let mut client = node.client();
+        client.ok(&["SELECT", "10"]);
+        // Only the owner of the key accepts this.
+        client.text(&["SET", "key", "value"]);
+    }
+    await_finding(&nodes[0], "too low for the keys in database 10");
+}
+
+#[test]
 fn doctor_names_each_node_that_could_not_restart_or_rejoin_with_its_file() {
     let nodes = founded(3, &[]);
     let files = Vec::from_iter(nodes.iter().map(|node| node.file("redis.conf")));
@@ -51,6 +68,14 @@ fn doctor_names_each_node_that_could_not_restart_or_rejoin_with_its_file() {
 
     append(["dir /no/such/dir", "audit-log /no/such/audit", ""]);
     for part in ["its dir cannot be used", "audit-log cannot be written"] {
+        await_finding(&nodes[0], part);
+    }
+
+    append(["cluster-arbiter yes", "unixsocket /no/such/socket", ""]);
+    for part in [
+        "would fail: cluster-arbiter is set",
+        "unixsocket cannot be written",
+    ] {
         await_finding(&nodes[0], part);
     }
 

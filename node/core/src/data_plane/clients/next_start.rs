@@ -44,6 +44,15 @@ const IRRELEVANT: [Id; 12] = [
     Id::CLUSTER_AUTH_OTHER_SECRET,
 ];
 
+/// What a node has that its next start must accept.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Holdings {
+    /// Whether the node owns slots or is a replica.
+    pub(crate) is_in_shard: bool,
+    /// The highest database that has keys.
+    pub(crate) last_database: Option<usize>,
+}
+
 /// The configuration that the node would read at its next start.
 #[derive(Debug)]
 pub(crate) struct NextStart {
@@ -64,13 +73,18 @@ impl NextStart {
     }
 
     /// Returns the fields for `INFO server`. They name options, but show none of their values.
-    pub(crate) fn lines(&self, running: &Config, shared: &BTreeSet<Id>) -> Lines {
+    pub(crate) fn lines(
+        &self,
+        running: &Config,
+        shared: &BTreeSet<Id>,
+        holdings: Holdings,
+    ) -> Lines {
         let field = match &self.file {
             Err(reason) => Some((RESTART_PROBLEM, reason.replace(char::is_control, " "))),
             Ok(file) => {
                 let changes = self.changes(file, running, shared);
                 let names = Vec::from_iter(changes.iter().map(|id| id.definition().name));
-                match self.problem(file, running, &changes) {
+                match problem(file, running, &changes, holdings) {
                     Some(problem) => Some((RESTART_PROBLEM, problem)),
                     None => (!names.is_empty()).then(|| (RESTART_CHANGES, names.join(","))),
                 }
@@ -90,30 +104,34 @@ impl NextStart {
         let own = ids.filter(|id| !shared.contains(id) && !IRRELEVANT.contains(id));
         own.filter(would_change).collect()
     }
+}
 
-    /// Returns the reason why a node with `file` would not return to its cluster with its data.
-    fn problem(&self, file: &Config, running: &Config, changes: &[Id]) -> Option<String> {
-        let changed = |ids: &[Id]| {
-            let id = ids.iter().find(|id| changes.contains(id))?;
-            Some(id.definition().name)
-        };
-        if let Some(name) = changed(&MEMBERSHIP) {
-            Some(format!("another {name} would cut the node off"))
-        } else if !accepts_secret_of(file, running) || !accepts_secret_of(running, file) {
-            Some("another cluster-auth-secret would cut the node off".into())
-        } else if let Some(name) = changed(&FILES) {
-            Some(format!(
-                "with another {name}, the node would not find its files"
-            ))
-        } else if changed(&[Id::APPENDONLY]).is_some() && running.read(options::APPENDONLY) {
-            Some("without 'appendonly yes', the node would ignore its AOF".into())
-        } else if changed(&[Id::APPENDONLY]).is_some()
-            && self.first_options.read(options::APPENDONLY)
-        {
-            Some("with 'appendonly yes', the node would load an outdated AOF".into())
-        } else {
-            None
-        }
+/// Returns the reason why a node with `file` would not return to its cluster with its data.
+fn problem(file: &Config, running: &Config, changes: &[Id], holdings: Holdings) -> Option<String> {
+    let changed = |ids: &[Id]| {
+        let id = ids.iter().find(|id| changes.contains(id))?;
+        Some(id.definition().name)
+    };
+    let lacks_database = |db: &usize| *db >= file.databases() as usize;
+    if let Some(name) = changed(&MEMBERSHIP) {
+        Some(format!("another {name} would cut the node off"))
+    } else if !accepts_secret_of(file, running) || !accepts_secret_of(running, file) {
+        Some("another cluster-auth-secret would cut the node off".into())
+    } else if let Some(name) = changed(&FILES) {
+        Some(format!(
+            "with another {name}, the node would not find its files"
+        ))
+    } else if changes.contains(&Id::APPENDONLY) && running.read(options::APPENDONLY) {
+        Some("without 'appendonly yes', the node would ignore its AOF".into())
+    } else if changes.contains(&Id::APPENDONLY) {
+        // An AOF from any earlier time, even of another process, would replace the data.
+        Some("with 'appendonly yes', the node could load an outdated AOF. Turn it on first".into())
+    } else if file.read(options::CLUSTER_ARBITER) && holdings.is_in_shard {
+        Some("cluster-arbiter is set, but this node owns slots or is a replica".into())
+    } else {
+        let db = holdings.last_database.filter(lacks_database)?;
+        changed(&[Id::CLUSTER_DATABASES])
+            .map(|name| format!("{name} is too low for the keys in database {db}"))
     }
 }
 
@@ -143,7 +161,7 @@ mod tests {
     fn report(first: &Config, running: &Config, file: Config) -> String {
         let mut next = NextStart::new(Config::new(), first);
         next.file = Ok(file);
-        let lines = next.lines(running, &[Id::HZ].into());
+        let lines = next.lines(running, &[Id::HZ].into(), Holdings::default());
         String::from_iter(lines.iter().map(|(name, text)| format!("{name}:{text}")))
     }
 
@@ -163,11 +181,12 @@ mod tests {
     }
 
     #[test]
-    fn other_appendonly_is_a_problem_unless_the_node_has_had_no_aof() {
+    fn other_appendonly_is_a_problem() {
         let (on, off) = (with(&[("appendonly", "yes")]), Config::new());
         assert!(report(&off, &on, off.clone()).ends_with("would ignore its AOF"));
-        assert!(report(&on, &off, on.clone()).ends_with("an outdated AOF"));
-        assert_eq!(report(&off, &off, on), "restart_changes:appendonly");
+        for first in [&on, &off] {
+            assert!(report(first, &off, on.clone()).contains("an outdated AOF"));
+        }
     }
 
     #[test]

@@ -5,6 +5,7 @@ use shoal_config::options;
 use shoal_keyspace::Keyspace;
 
 use crate::data_plane::base::{Lines, ProcessInfo, Settings, lines};
+use crate::data_plane::clients::next_start::Holdings;
 use crate::data_plane::clients::pause::{PauseKind, PauseStatus};
 use crate::data_plane::clients::{Flags, Session};
 use crate::data_plane::commands::mode::Mode;
@@ -71,10 +72,18 @@ pub(super) fn server(plane: &DataPlane, mode: Mode) -> Lines {
         let names = Vec::from_iter(shared.iter().map(|id| id.definition().name));
         lines.extend(lines! { "settings_shared_options": names.join(",") });
         if let Some(next_start) = management.and_then(|it| it.settings.next_start.as_ref()) {
-            lines.extend(next_start.lines(config, shared));
+            lines.extend(next_start.lines(config, shared, holdings(plane)));
         }
     }
     lines
+}
+
+fn holdings(plane: &DataPlane) -> Holdings {
+    let (view, keyspace) = (&plane.env.view, &plane.keyspace);
+    Holdings {
+        is_in_shard: plane.is_replica() || !view.my_slots().is_empty(),
+        last_database: (0..keyspace.database_count()).rfind(|db| keyspace.db_size(*db) > 0),
+    }
 }
 
 pub(super) fn clients(plane: &DataPlane, caller: Flags) -> Lines {
