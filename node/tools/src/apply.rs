@@ -260,7 +260,11 @@ fn read_file(options: &Options) -> Result<ConfigFile, String> {
         false => ConfigFile::parse_part,
     };
     let (path, catalog) = (path.as_os_str().as_bytes(), extensions().catalog());
-    let file = parse(path, &text, &mut Includes(PathBuf::new()), catalog);
+    let mut includes = Includes {
+        dir: PathBuf::new(),
+        is_complete: options.complete,
+    };
+    let file = parse(path, &text, &mut includes, catalog);
     let file = match options.complete {
         true => file.and_then(ConfigFile::into_complete),
         false => file,
@@ -268,17 +272,30 @@ fn read_file(options: &Options) -> Result<ConfigFile, String> {
     file.map_err(|error| error.to_string())
 }
 
-/// Reads included files. Its path is the value of `dir`, which need not exist on this machine.
-struct Includes(PathBuf);
+/// Reads included files.
+struct Includes {
+    /// The value of `dir`, which need not exist on this machine.
+    dir: PathBuf,
+    /// Whether the lines that are not found would be undone in the cluster.
+    is_complete: bool,
+}
 
 impl Host for Includes {
     fn read(&mut self, path: &[u8]) -> Result<Vec<u8>, String> {
-        shoal_platform::fs::read_included(&self.0, path)
+        // A pattern may match nothing, but then its directory must show that there is nothing.
+        let pattern = Path::new(OsStr::from_bytes(path));
+        let is_literal = |part: &&OsStr| !part.as_bytes().iter().any(|byte| b"*?[".contains(byte));
+        let literal = PathBuf::from_iter(pattern.iter().take_while(is_literal));
+        if self.is_complete && literal != pattern {
+            let directory = Path::new(".").join(&self.dir).join(literal);
+            std::fs::read_dir(directory).map_err(|error| error_text(&error))?;
+        }
+        shoal_platform::fs::read_included(&self.dir, path)
     }
 
     fn change_dir(&mut self, path: &[u8]) -> Result<Vec<u8>, String> {
-        self.0.push(Path::new(OsStr::from_bytes(path)));
-        Ok(self.0.as_os_str().as_bytes().into())
+        self.dir.push(Path::new(OsStr::from_bytes(path)));
+        Ok(self.dir.as_os_str().as_bytes().into())
     }
 
     fn knows_command(&self, name: &[u8]) -> bool {

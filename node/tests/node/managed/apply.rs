@@ -55,6 +55,14 @@ fn file_is_validated_without_a_node() {
         "shoal.conf:6: 'requirepas' is not",
     );
     expect(run("dir conf.d\ninclude *.conf", ""), 1, "*.conf:2: hz: ");
+    for (pattern, code, part) in [
+        ("conf.d/*.acl", 0, "is valid"),
+        ("absent/*.conf", 1, "absent/"),
+    ] {
+        let text = format!("include {pattern}\n{file}");
+        expect(run(&text, ""), 0, "is valid");
+        expect(run(&text, "--complete"), code, part);
+    }
     expect(run("", ""), 1, "is empty");
     expect(
         run(&file, &format!("127.0.0.1:{}", free_port())),
