@@ -9,19 +9,29 @@ use crate::timeline::{Flag, Report, Timeline};
 /// The maximum age of a `CLUSTER EVENTS` entry, in milliseconds. Older entries are not reported.
 const AGE_MAX: u64 = 3_600_000;
 
+/// The place of an entry in a node's record. IDs start again when the node restarts.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Position {
+    pub(crate) id: u64,
+    /// The time of the entry on the node's clock.
+    at: u64,
+}
+
 /// Adds the entries of a `CLUSTER EVENTS` reply from node `by` to the timeline. Each entry has the
 /// form `[id, Unix milliseconds, name, [node, …], text]`.
 ///
 /// `ahead` is the number of microseconds by which the node's clock is ahead of the observer's. Each
 /// timestamp is corrected by that amount.
 ///
-/// Returns the highest event ID in the reply, or `None` if the reply has no valid entry.
+/// Skips the entries up to `seen`, which a reply repeats after a failed request. Returns the position
+/// of the last entry, or `None` if the reply has no valid one.
 pub(crate) fn record(
     timeline: &mut Timeline,
     (by, ahead): (NodeId, i64),
     now: u64,
+    seen: Position,
     reply: &Frame,
-) -> Option<u64> {
+) -> Option<Position> {
     let mut last = None;
     for row in reply.as_items()? {
         let Some([id, at, name, nodes, text]) = row.as_items() else {
@@ -31,7 +41,12 @@ pub(crate) fn record(
         let (Some(id), Some(at)) = (number(id), number(at)) else {
             continue;
         };
-        last = last.max(Some(id));
+        if last.is_none_or(|last: Position| last.id < id) {
+            last = Some(Position { id, at });
+        }
+        if id <= seen.id && at <= seen.at {
+            continue;
+        }
         let at = at.saturating_add_signed((ahead / 1000).saturating_neg());
         if now.saturating_sub(at) > AGE_MAX {
             continue;

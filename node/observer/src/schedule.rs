@@ -4,6 +4,7 @@ use core::time::Duration;
 
 use shoal_slots::{Instant, NodeId};
 
+use crate::events::Position;
 use crate::member::micros;
 use crate::request::Query;
 
@@ -58,8 +59,10 @@ pub(crate) struct Schedule {
     pub(crate) has_long_migration_log: bool,
     /// The node's part in self-management, which determines how often it gets `CLUSTER INFO`.
     pub(crate) duty: Duty,
-    /// ID of the last `CLUSTER EVENTS` entry received from this node.
+    /// The ID after which the next `CLUSTER EVENTS` starts.
     pub(crate) last_event: u64,
+    /// The last entry of `CLUSTER EVENTS` that this node has sent.
+    pub(crate) seen_event: Position,
     /// The delay from the start of each polling period until this node is polled.
     ///
     /// All nodes of a shard have the same delay. Their replication offsets are thus sampled at the
@@ -89,6 +92,7 @@ impl Schedule {
             has_long_migration_log: false,
             duty: Duty::Unmanaged,
             last_event: 0,
+            seen_event: Position::default(),
             phase: Duration::ZERO,
         }
     }

@@ -565,9 +565,14 @@ impl Observer {
             Query::Events(_) => {
                 let member = self.cluster.members.get(&node);
                 let ahead = member.and_then(|member| member.clock_ahead).unwrap_or(0);
-                let last = events::record(&mut self.timeline, (node, ahead), millis(now), frame);
-                if let Some((schedule, last)) = self.schedules.get_mut(&node).zip(last) {
-                    schedule.last_event = last;
+                let schedule = self.schedules.get_mut(&node);
+                let seen = schedule.as_ref().map(|schedule| schedule.seen_event);
+                let seen = seen.unwrap_or_default();
+                let last =
+                    events::record(&mut self.timeline, (node, ahead), millis(now), seen, frame);
+                if let Some((schedule, last)) = schedule.zip(last) {
+                    schedule.last_event = last.id;
+                    schedule.seen_event = last;
                 }
             }
             Query::Migrations => self.record_migrations(now, node, frame),

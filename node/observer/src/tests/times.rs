@@ -168,6 +168,19 @@ fn changes_during_a_pause_of_the_observer_are_dated_from_its_start() {
 }
 
 #[test]
+fn election_is_reported_once_although_a_request_to_its_candidate_fails() {
+    let (mut servers, _) = cluster(&SHOAL);
+    servers.run(Duration::from_secs(3));
+    servers.remember(servers.millis(), " slave ", "stands");
+    servers.run(Duration::from_secs(3));
+    servers.unreachable.push(servers.at(" slave "));
+    servers.run(Duration::from_secs(3));
+    servers.unreachable.clear();
+    servers.run(Duration::from_secs(5));
+    assert_eq!(servers.only(Kind::Stands).1, None);
+}
+
+#[test]
 fn past_promotion_of_a_current_replica_does_not_hide_its_next_promotion() {
     let (mut servers, _) = cluster(&SHOAL);
     servers.remember(servers.millis() - 60 * SECOND, " slave ", "promoted");
