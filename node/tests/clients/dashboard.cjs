@@ -1,12 +1,26 @@
 // Watches a failover on the page of `shoal local`, as somebody would who kills a primary in another terminal, and rehearses one.
 //
 // usage: node dashboard.cjs CHROMIUM URL PID ADDRESS    (NODE_PATH names the folder that holds playwright-core)
-// PID is the process of the first primary of six nodes, ADDRESS is where it listens.
+// PID is the process of the first primary of six nodes, ADDRESS is where it listens. The other nodes have the next ports, and
+// `cluster-replica-no-failover yes`: the outage lasts until the page has shown it, however slow the browser is.
 
 const assert = require("node:assert");
+const { once } = require("node:events");
+const { connect } = require("node:net");
 const { main, withPage } = require("./browser.cjs");
 
 const [program, url, pid, address] = process.argv.slice(2);
+
+async function allowFailovers() {
+  const [host, port] = address.split(":");
+  for (let offset = 1; offset < 6; offset += 1) {
+    const socket = connect(Number(port) + offset, host);
+    socket.write("CONFIG SET cluster-replica-no-failover no\r\n");
+    const [reply] = await once(socket, "data");
+    socket.destroy();
+    assert.strictEqual(String(reply), "+OK\r\n");
+  }
+}
 
 async function aFailoverCanBeRead(page) {
   const state = page.locator("#state-text");
@@ -24,6 +38,7 @@ async function aFailoverCanBeRead(page) {
   await says(shard, "not served");
 
   await says(events, `${address} marked as failed`);
+  await allowFailovers();
   await says(events, /started an election\s*\d votes? received/);
   await says(events, "promoted to primary");
   await says(events, /All slots are served again after an outage of (at least )?\d+\.\d\d s/);
@@ -46,8 +61,10 @@ async function aFailureIsRehearsed(page) {
 
   await scenario.fill("nodes 8\nprimaries 4\nquiet 1s\nkill 2\nuntil served\n");
   await page.getByRole("button", { name: "Run simulation" }).click();
+  const link = page.getByRole("link", { name: "Open the replay" });
+  await link.waitFor();
   const opened = page.waitForEvent("popup");
-  await page.getByRole("link", { name: "Open the replay" }).click();
+  await link.click();
   const run = await opened;
   await run.locator("#name", { hasText: "8 simulated nodes" }).waitFor();
   await run.keyboard.press("End");

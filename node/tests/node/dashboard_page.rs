@@ -144,6 +144,10 @@ fn browser_shows_failover_and_runs_simulation() {
     let url = &line[line.find("http://").unwrap()..];
     let mut client = wait_for("the first node", || Client::try_connect(first));
     let pid = client.info("process_id");
+    for port in first..first + 6 {
+        let mut client = wait_for("the node", || Client::try_connect(port));
+        client.ok(&["CONFIG", "SET", "cluster-replica-no-failover", "yes"]);
+    }
 
     command.arg(url).arg(pid);
     command.arg(format!("127.0.0.1:{first}"));
