@@ -2,8 +2,9 @@
 
 use core::time::Duration;
 
-use shoal_config::options;
-use shoal_lifecycle::{Members, NodeRef};
+use shoal_config::{Config, options};
+use shoal_lifecycle::{Members, NodeRef, Target};
+use shoal_simnet::HostId;
 use shoal_simworld::{SECRET, SimError};
 use shoal_slots::{NodeId, SyncMode};
 
@@ -17,6 +18,8 @@ use crate::harness::target;
 use crate::harness::tool::{KILLED, Tool, target_of};
 
 const SECRETS: [&str; 2] = [SECRET, "another-secret-of-the-simulated-cluster"];
+/// The options that differ between the nodes' files.
+const OWN_OPTIONS: [&str; 2] = ["availability-zone ", "cluster-announce-hostname "];
 /// The time for which one file may take.
 const TIME_LIMIT: Duration = Duration::from_secs(300);
 const WRITE_INTERVAL: Duration = Duration::from_millis(100);
@@ -30,10 +33,53 @@ struct File {
     /// The value of a shared option, of a local one, and of an administrator's password.
     number: u32,
     drained: Option<NodeId>,
+    /// Whether the lines follow those of the nodes' own file, and describe the whole cluster.
+    is_complete: bool,
+}
+
+impl File {
+    fn lines(&self, cluster: &Cluster) -> String {
+        let (number, mode) = (self.number, self.mode.as_str());
+        // The list keeps a second shard from converting database 0, of which other checks must know.
+        format!(
+            "{}sync-replication {mode}\ncluster-auth-secret {}\nlatency-monitor-threshold {number}000\n\
+             masterauth {number}\nuser administrator on >{number} ~* &* +@all\n\
+             cluster-databases {}\ncluster-unsharded-databases \"{}\"\n",
+            self.policy.options('\n'),
+            self.secret,
+            cluster.setup.database_count(),
+            cluster.layout.unsharded,
+        )
+    }
+
+    /// Returns the target for an operation that connects to `member`.
+    fn target(&self, cluster: &Cluster, member: HostId) -> Target {
+        let mut target = match cluster.world.conf_of(member).filter(|_| self.is_complete) {
+            Some(own_file) => {
+                let is_common =
+                    |line: &&str| !OWN_OPTIONS.iter().any(|name| line.starts_with(name));
+                let mut target =
+                    target_of(&Vec::from_iter(own_file.lines().filter(is_common)).join("\n"));
+                target.file = target
+                    .file
+                    .into_complete()
+                    .expect("a node's file is complete");
+                target
+            }
+            None => target_of(&self.lines(cluster)),
+        };
+        target.secrets = SECRETS.map(Into::into).into();
+        target.drain.extend(self.drained.map(|id| Members::Named {
+            text: id.to_string(),
+            node: NodeRef::Id(id),
+        }));
+        target
+    }
 }
 
 /// Random files are applied by operations that are each killed after one change. Some files are
-/// reversed halfway. No write is lost, nobody is locked out, and the last file is in force.
+/// reversed halfway. No write is lost, nobody is locked out, and the last file is in force. As a
+/// complete file, it then undoes changes that were made by hand.
 pub(super) fn apply_files(run: &mut Run, _: &Shard) -> Performed {
     let (setup, world) = (&run.cluster.setup, &run.cluster.world);
     let shards = world.newest_record().map_or(0, |it| it.shards().len());
@@ -48,6 +94,7 @@ pub(super) fn apply_files(run: &mut Run, _: &Shard) -> Performed {
         secret: SECRET,
         number: 1,
         drained: None,
+        is_complete: false,
     };
     let mut file = File {
         secret: run.draw.pick(&[SECRETS[0], SECRETS[1], SECRETS[1]]),
@@ -77,6 +124,7 @@ pub(super) fn apply_files(run: &mut Run, _: &Shard) -> Performed {
         ..first
     };
     drill.apply(&last, None)?;
+    drill.remove_drift(&last)?;
     for index in 0..drill.written {
         let value = text(&drill.run.cluster.ask_key(&format!("GET {}", key(index)))?);
         ensure!(value == "1", "the acknowledged write {index} is lost");
@@ -86,6 +134,11 @@ pub(super) fn apply_files(run: &mut Run, _: &Shard) -> Performed {
 
 fn key(index: usize) -> String {
     format!("{KEY_PREFIX}applied{index}{{{}}}", TAGS[index % TAGS.len()])
+}
+
+fn text_of_option(config: &Config, name: &str) -> String {
+    let (_, value) = config.get(&[name.as_bytes()]).remove(0);
+    String::from_utf8_lossy(&value).into_owned()
 }
 
 struct Drill<'a> {
@@ -139,27 +192,52 @@ impl Drill<'_> {
         Ok(())
     }
 
+    /// Copies `file`, which is in force, to the nodes. Then changes the cluster by hand, and undoes
+    /// that with the complete file.
+    fn remove_drift(&mut self, file: &File) -> Performed {
+        let Run { cluster, draw, .. } = &mut *self.run;
+        let member = cluster.pick(draw, |host| cluster.is_member(host));
+        let member = member.ok_or(SimError::TimedOut)?;
+        let running = cluster
+            .world
+            .data(member)
+            .ok_or(SimError::TimedOut)?
+            .config();
+        let grace = text_of_option(running, "cluster-autopilot-grace");
+        let lines = format!("{}cluster-autopilot-grace {grace}\n", file.lines(cluster));
+        for host in cluster.hosts() {
+            cluster.world.append_conf(host, &lines);
+        }
+        check_reply(cluster, member, "ACL SETUSER stray on >stray +get", "OK")?;
+        check_reply(cluster, member, "CLUSTER CONFIG-SET timeout 77777", "OK")?;
+
+        let complete = File {
+            is_complete: true,
+            ..*file
+        };
+        self.apply(&complete, None)?;
+        let cluster = &mut self.run.cluster;
+        for host in cluster.hosts_where(|host, _| cluster.is_member(host)) {
+            let users = ask(cluster, host, "ACL USERS")?;
+            ensure!(!users.contains("stray"), "{host} keeps an omitted user");
+            let running = cluster.world.data(host).ok_or(SimError::TimedOut)?.config();
+            let timeout = text_of_option(running, "timeout");
+            ensure!(timeout == "0", "{host} keeps an omitted option");
+            let info = ask(cluster, host, "INFO server")?;
+            ensure!(
+                !info.contains("restart_"),
+                "a restart would change {host}: {info}"
+            );
+        }
+        Ok(())
+    }
+
     /// Runs one operation, which is killed instead of making more than `changes` changes.
     fn attempt(&mut self, file: &File, changes: usize) -> Result<Result<(), String>, SimError> {
         let Run { cluster, draw, .. } = &mut *self.run;
         let stays = |it| cluster.is_member(it) && cluster.world.id_of(it) != file.drained;
         let member = cluster.pick(draw, stays).ok_or(SimError::TimedOut)?;
-        let (number, mode) = (file.number, file.mode.as_str());
-        // The list keeps a second shard from converting database 0, of which other checks must know.
-        let mut target = target_of(&format!(
-            "{}sync-replication {mode}\ncluster-auth-secret {}\nlatency-monitor-threshold {number}000\n\
-             masterauth {number}\nuser administrator on >{number} ~* &* +@all\n\
-             cluster-databases {}\ncluster-unsharded-databases \"{}\"\n",
-            file.policy.options('\n'),
-            file.secret,
-            cluster.setup.database_count(),
-            cluster.layout.unsharded,
-        ));
-        target.secrets = SECRETS.map(Into::into).into();
-        target.drain.extend(file.drained.map(|id| Members::Named {
-            text: id.to_string(),
-            node: NodeRef::Id(id),
-        }));
+        let target = file.target(cluster, member);
         let mut tool = Tool::applying(member, target, TIMEOUT).killed_after(changes);
         let mut next_write = cluster.world.now();
         loop {
@@ -218,7 +296,6 @@ impl Drill<'_> {
         };
         for host in cluster.hosts_where(|it, _| is_member(it) && cluster.is_member(it)) {
             let config = cluster.world.data(host).ok_or(SimError::TimedOut)?.config();
-            let shown = |name: &str| config.get(&[name.as_bytes()]).remove(0).1;
             for (name, value) in [
                 ("cluster-auth-secret", file.secret.into()),
                 ("cluster-auth-other-secret", String::new()),
@@ -231,7 +308,7 @@ impl Drill<'_> {
                 ("sync-replication", file.mode.as_str().into()),
             ] {
                 ensure!(
-                    shown(name) == value.as_bytes(),
+                    text_of_option(config, name) == value,
                     "{host} lacks the file's {name}"
                 );
             }

@@ -32,12 +32,16 @@ impl Host for NoFiles {
 /// Parses the base configuration of a simulated node, followed by `lines`.
 #[doc(hidden)]
 pub fn config(node_timeout: Duration, lines: &str) -> Result<Config, String> {
-    let text = format!(
+    parse(&text(node_timeout, lines))
+}
+
+/// Returns the base configuration of a simulated node, followed by `lines`.
+pub(crate) fn text(node_timeout: Duration, lines: &str) -> String {
+    format!(
         "port {CLIENT_PORT}\ncluster-enabled yes\ncluster-node-timeout {}\nprotected-mode no\n\
          repl-diskless-sync-delay 0\nenable-debug-command yes\ncluster-allow-reads-when-down yes\n{lines}",
         node_timeout.as_millis()
-    );
-    parse(&text)
+    )
 }
 
 /// Parses a redis.conf that includes no other file.

@@ -292,8 +292,10 @@ impl Node {
         });
         let manager = manager.transpose()?.map(ManagerThread::new).map(Box::new);
         let extensions = self.extensions.clone();
-        let data = DataPlane::from_disk_with_extensions(config, extensions, seed, world.now);
+        let data =
+            DataPlane::from_disk_with_extensions(config.clone(), extensions, seed, world.now);
         let mut data = Box::new(data);
+        data.handle_config_file(Some(Ok(config)));
         let (selection, len) = self.small_sizes;
         data.shrink_sizes(selection, len);
         let acl_file = data.acl_path().map(|_| Err("no such file".to_owned()));

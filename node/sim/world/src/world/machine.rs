@@ -9,14 +9,30 @@ use shoal_slots::Now;
 
 use super::{SimError, World};
 use crate::disk::{Disk, DiskFault, Loss};
+use crate::node::config;
 use crate::trace::Trace;
 
 impl World {
     /// Appends lines to a node's redis.conf. They take effect when the node next starts.
     pub fn append_conf(&mut self, host: HostId, lines: &str) {
+        let node_timeout = self.options.node_timeout;
         if let Some(node) = self.node_mut(host) {
             node.conf.push_str(lines);
+            if let Some(process) = &mut node.process {
+                let file = config::config(node_timeout, &node.conf);
+                process.data.handle_config_file(Some(file));
+            }
         }
+    }
+
+    /// Returns the whole redis.conf of a node.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn conf_of(&self, host: HostId) -> Option<String> {
+        Some(config::text(
+            self.options.node_timeout,
+            &self.node(host)?.conf,
+        ))
     }
 
     /// Sets the commands and value types that a node has besides the built-in ones. They take effect
