@@ -41,6 +41,8 @@ use running::Running;
 /// The number of rounds that may end with a lasting error, or leave differences without one.
 const ATTEMPTS: u32 = 4;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
+const NO_MAJORITY: &str = "The reachable members have no majority of the voters, so their settings \
+    may be outdated. Run shoal doctor";
 
 /// The state to which [`Operation::apply`](crate::Operation::apply) brings a cluster.
 #[derive(Clone)]
@@ -263,6 +265,10 @@ impl Run<'_> {
             warnings,
             ..Plan::default()
         };
+        // A restart with the file may be what brings the voters back.
+        if running.lacks_majority() && !target.is_before_restart {
+            plan.unmet.push(NO_MAJORITY.into());
+        }
         let secret = secret::compare(&running, target, &mut plan)?;
 
         // The edits that can fail despite the checks come first. The credentials come last, because

@@ -127,6 +127,15 @@ impl<'a> Running<'a> {
         absent.map(Node::name).collect()
     }
 
+    /// Returns whether the running members have lost contact with a majority of the voters. Those
+    /// may have changed the settings since.
+    pub(super) fn lacks_majority(&self) -> bool {
+        let voters = self.cluster.voters();
+        let is_lost = |node: &&Node| !node.is_up() && is_flagged(self.cluster, node);
+        let lost = voters.clone().filter(is_lost).count();
+        lost > 0 && 2 * lost >= voters.count()
+    }
+
     /// Returns the running members that stay and can have data.
     pub(super) fn data_nodes(&self) -> impl Iterator<Item = &(&'a Node, Values)> + Clone {
         self.nodes.iter().filter(|(node, _)| !node.is_arbiter())

@@ -294,6 +294,10 @@ fn unsafe_file_changes_nothing() {
     harness.assert_not_applied(&target("hz 17\ncluster-auth-secret second"), "must run");
     let trace = harness.apply(&target("hz 17"));
     assert!(trace.plan.warnings[0].contains("is down"), "{trace:#?}");
+
+    harness.kill(B);
+    harness.advance(Duration::from_secs(8));
+    harness.assert_not_applied(&target("hz 17"), "no majority");
 }
 
 #[test]
