@@ -311,7 +311,9 @@ impl Comparison<'_> {
             .check_option(self.name(), &value)
             .map_err(Error::Refused)?;
         // Only a node knows its limit on descriptors. It refuses this before the value is committed.
-        if id == Id::MAXCLIENTS && !self.is_shared {
+        // Each node lowers the default to fit that limit, so a refusal of the default is not final.
+        if id == Id::MAXCLIENTS && (!self.is_shared || file.omitted.contains(&id)) {
+            (found.local).extend(self.is_shared.then_some(Edit::Unshare(id)));
             found.local.push(Edit::SetLocal(id, value.clone(), others));
         }
         found.shared.push(Edit::Share(id, value));

@@ -244,6 +244,12 @@ fn omitted_maxclients_may_be_lower_unless_the_cluster_shares_it() {
     harness.is_dry_run = true;
     let steps = described(&harness.apply_killed(&file, 0).plan);
     assert!(steps.contains("Set maxclients to 10000"), "{steps}");
+    // A node that cannot have the default must not keep it as a shared value that fails forever.
+    let plan = harness.apply_killed(&file, 0).plan;
+    assert_eq!(
+        plan.steps[0],
+        shoal_lifecycle::Step::UnsetOption("maxclients")
+    );
 }
 
 #[test]
