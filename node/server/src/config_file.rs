@@ -13,6 +13,7 @@ use rustix::fs::{Access, access};
 use rustix::io::Errno;
 use shoal_config::{CommandLine, Config, FatalError, Host, options};
 use shoal_platform::error_text;
+use shoal_platform::net::listen;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
@@ -106,8 +107,8 @@ impl ConfigFile {
         spawn_blocking(load).await.ok()?
     }
 
-    /// Loads the file as a start would, without changing anything. The certificates of `checked` are
-    /// known to be usable.
+    /// Loads the file as a start would, without changing anything. The addresses and certificates
+    /// of `checked` are known to be usable.
     fn load(&self, host: &mut Rereader, checked: Option<&Config>) -> Result<Config, String> {
         host.has_met_pipe = is_pipe(&self.path);
         if host.has_met_pipe {
@@ -136,6 +137,11 @@ impl ConfigFile {
         ];
         for (option, name) in created {
             name.map_or(Ok(()), |name| check_writable(option, &dir.join(name)))?;
+        }
+        if checked != Some(&config) && config.bind() != self.first.bind() {
+            let listeners = listen(&config, 0, |_| {});
+            listeners
+                .map_err(|error| format!("its bind cannot be used ({})", error_text(&error)))?;
         }
         if checked != Some(&config) && !reads_tls_from_pipe(&config, &dir) {
             check_certificates(&config, &dir)?;

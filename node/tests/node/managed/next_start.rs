@@ -71,6 +71,25 @@ fn doctor_names_each_node_that_could_not_restart_or_rejoin_with_its_file() {
         await_finding(&nodes[0], part);
     }
 
+    let conflict = "user app reset on >hidden &app:*\nacl-pubsub-default allchannels";
+    append([
+        conflict,
+        "rename-command KEYS ''",
+        "cluster-seeds 127.0.0.1:1",
+    ]);
+    for part in [
+        "user lines is invalid",
+        "would change rename-command",
+        "would change cluster-seeds",
+    ] {
+        let output = await_finding(&nodes[0], part);
+        assert!(!output.contains("hidden"), "{output}");
+    }
+
+    // No machine has an address of the range for documentation.
+    append(["bind 192.0.2.1", "", ""]);
+    await_finding(&nodes[0], "its bind cannot be used");
+
     append(["cluster-arbiter yes", "unixsocket /no/such/socket", ""]);
     for part in [
         "would fail: cluster-arbiter is set",
@@ -79,11 +98,7 @@ fn doctor_names_each_node_that_could_not_restart_or_rejoin_with_its_file() {
         await_finding(&nodes[0], part);
     }
 
-    append([
-        "# A comment",
-        "include /dev/stdin",
-        "cluster-seeds 127.0.0.1:1",
-    ]);
+    append(["# A comment", "include /dev/stdin", ""]);
     wait_long("no report", || {
         let has_report = |node: &Node| node.text(&["INFO", "server"]).contains("\nrestart_");
         !nodes.iter().any(has_report)

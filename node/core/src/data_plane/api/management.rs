@@ -8,6 +8,7 @@ use shoal_slots::Now;
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{ClientId, PeerInfo};
 use crate::data_plane::clients::Flags;
+use crate::data_plane::clients::acl::check_user_lines;
 use crate::data_plane::clients::next_start::NextStart;
 use crate::data_plane::services::{update_import_mode, update_slow_path};
 use crate::data_plane::workflows::{one_server, run_call};
@@ -48,7 +49,11 @@ impl DataPlane {
             return;
         };
         match (&mut management.settings.next_start, file) {
-            (Some(next_start), Some(file)) => next_start.file = file,
+            (Some(next_start), Some(file)) => {
+                let catalog = self.registry.access.users().catalog();
+                next_start.file =
+                    file.and_then(|file| check_user_lines(&file, catalog).map(|()| file));
+            }
             (next_start, file) => {
                 let first = file.and_then(Result::ok);
                 *next_start = first.map(|file| NextStart::new(file, &self.env.config));

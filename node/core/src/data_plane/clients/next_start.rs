@@ -24,10 +24,9 @@ const FILES: [Id; 5] = [
     Id::DBFILENAME,
 ];
 /// The options whose line is irrelevant to a member that restarts.
-const IRRELEVANT: [Id; 12] = [
-    // Only the first start reads these.
+const IRRELEVANT: [Id; 11] = [
+    // Only the first start reads this one.
     Id::CLUSTER_FOUNDERS,
-    Id::CLUSTER_SEEDS,
     // The node derives these.
     Id::DATABASES,
     Id::REPLICAOF,
@@ -83,7 +82,11 @@ impl NextStart {
             Err(reason) => Some((RESTART_PROBLEM, reason.replace(char::is_control, " "))),
             Ok(file) => {
                 let changes = self.changes(file, running, shared);
-                let names = Vec::from_iter(changes.iter().map(|id| id.definition().name));
+                let mut names = Vec::from_iter(changes.iter().map(|id| id.definition().name));
+                let [now, first] = [file, &self.first_file].map(Config::directives);
+                names.extend(
+                    (now.renamed_commands != first.renamed_commands).then_some("rename-command"),
+                );
                 match problem(file, running, &changes, holdings) {
                     Some(problem) => Some((RESTART_PROBLEM, problem)),
                     None => (!names.is_empty()).then(|| (RESTART_CHANGES, names.join(","))),

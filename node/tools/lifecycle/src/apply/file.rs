@@ -165,6 +165,19 @@ impl ConfigFile {
         }
         let users = lines.into_iter().map(|mut rules| (rules.remove(0), rules));
         let users = BTreeMap::from_iter(users);
+        // With open channels, a rule can be invalid although its line was valid when it was read.
+        if config.read(options::ACL_PUBSUB_DEFAULT) == "allchannels" {
+            let policy = Policy {
+                open_channels: true,
+                ..Policy::default()
+            };
+            let editor = Editor::new(policy, catalog.clone());
+            for (name, rules) in &users {
+                if let Err(reason) = editor.user(name, rules) {
+                    refuse!("{shown}: user {}: {reason}", printable(name));
+                }
+            }
+        }
         unverified_logins.extend(overridden_password(&config, &users, &recorder.editor));
         Ok(Self {
             stated: recorder.stated,

@@ -168,6 +168,10 @@ fn invalid_file_is_reported_with_its_line_and_without_secrets() {
         ("user app on hidden", "shoal.conf:1: user: "),
         ("user app on <hidden", "shoal.conf:1: user: "),
         ("user shoal-node on", "reserved"),
+        (
+            "user app on >hidden &a\nacl-pubsub-default allchannels",
+            "user app: a rule is invalid",
+        ),
         ("include bad.conf", "bad.conf:3: hz: "),
         ("include part.conf\nhz often", "shoal.conf:2: hz: "),
         (

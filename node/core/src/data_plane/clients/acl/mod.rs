@@ -532,6 +532,19 @@ fn is_certificate_denial(entry: &Entry) -> bool {
     entry.reason == Reason::Auth && entry.object.is_empty()
 }
 
+/// Fails if a node with `catalog` could not start with the `user` lines of `file`. The reason shows no
+/// rule, because that may be a password.
+pub(crate) fn check_user_lines(file: &Config, catalog: &Catalog) -> Result<(), String> {
+    let lines = &file.directives().users;
+    if !lines.is_empty() && file.read_bytes(options::ACLFILE).is_some() {
+        return Err("it has both an aclfile and user lines".into());
+    }
+    let configured = Users::with_catalog(policy(file), catalog.clone()).configure(lines);
+    configured
+        .map(drop)
+        .map_err(|_| "one of its user lines is invalid".into())
+}
+
 fn policy(config: &Config) -> Policy {
     Policy {
         open_channels: config.read(options::ACL_PUBSUB_DEFAULT) == "allchannels",
