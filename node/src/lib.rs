@@ -36,6 +36,7 @@ Usage: shoal [/path/to/redis.conf] [-] [--option value ...]
        shoal -h or --help
 
 In the subcommands, NODE is HOST:PORT, a local PORT, or a redis:// or rediss:// URL.
+Several addresses with commas, but no URLs, let a command work while one node is down.
 ";
 const EXAMPLES: &str = "
 Examples:

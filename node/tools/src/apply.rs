@@ -140,7 +140,9 @@ async fn run(
     let notices = (interruptible(stopped, execute(&mut driver, &plan, console)).await)
         .map_err(|reason| format!("{reason}\nTo continue, run the same command again"))?;
     let last = driver.last_plan().unwrap_or(plan);
-    let lines = remarks(&last).chain(notices);
+    let lines = remarks(&last)
+        .chain(notices)
+        .chain(revocation_advice(options));
     Ok(Vec::from_iter(lines.chain([verdict(&last, options)])).join("\n"))
 }
 
@@ -169,9 +171,16 @@ fn verdict(plan: &Plan, options: &Options) -> String {
     format!("{subject} {object}{advice}")
 }
 
+fn revocation_advice(options: &Options) -> Option<String> {
+    let is_kept = environment(PREVIOUS_PASSWORD).is_some() && !options.before_restart;
+    is_kept.then(|| {
+        format!("The previous password stays valid. To revoke it, run the command without {PREVIOUS_PASSWORD}")
+    })
+}
+
 fn restart_advice(plan: &Plan) -> Option<String> {
     let names = plan.needs_restart.join(", ");
-    (!names.is_empty()).then(|| format!("These options need a restart with the file: {names}"))
+    (!names.is_empty()).then(|| format!("These options need a restart with the file: {names}. Put them into the file with which each node starts"))
 }
 
 fn target_of(options: &Options, file: ConfigFile) -> Target {
@@ -282,15 +291,22 @@ struct Includes {
 
 impl Host for Includes {
     fn read(&mut self, path: &[u8]) -> Result<Vec<u8>, String> {
-        // A pattern may match nothing, but then its directory must show that there is nothing.
         let pattern = Path::new(OsStr::from_bytes(path));
+        let explain = |reason| match pattern.is_relative() && !self.dir.as_os_str().is_empty() {
+            true => format!(
+                "{reason}. A relative path starts at dir, which is {}",
+                self.dir.display()
+            ),
+            false => reason,
+        };
+        // A pattern may match nothing, but then its directory must show that there is nothing.
         let is_literal = |part: &&OsStr| !part.as_bytes().iter().any(|byte| b"*?[".contains(byte));
         let literal = PathBuf::from_iter(pattern.iter().take_while(is_literal));
         if self.is_complete && literal != pattern {
             let directory = Path::new(".").join(&self.dir).join(literal);
-            std::fs::read_dir(directory).map_err(|error| error_text(&error))?;
+            std::fs::read_dir(directory).map_err(|error| explain(error_text(&error)))?;
         }
-        shoal_platform::fs::read_included(&self.dir, path)
+        shoal_platform::fs::read_included(&self.dir, path).map_err(explain)
     }
 
     fn change_dir(&mut self, path: &[u8]) -> Result<Vec<u8>, String> {

@@ -63,6 +63,8 @@ fn file_is_validated_without_a_node() {
         expect(run(&text, ""), 0, "is valid");
         expect(run(&text, "--complete"), code, part);
     }
+    let relative = format!("{file}include conf.d/a.conf");
+    expect(run(&relative, ""), 1, "dir, which is /no/such/directory");
     expect(run("", ""), 1, "is empty");
     expect(
         run(&file, &format!("127.0.0.1:{}", free_port())),
