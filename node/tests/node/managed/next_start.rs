@@ -87,7 +87,7 @@ fn doctor_names_each_node_that_could_not_restart_or_rejoin_with_its_file() {
     }
 
     // No machine has an address of the range for documentation.
-    append(["bind 192.0.2.1", "", ""]);
+    append(["bind 203.0.113.1", "", ""]);
     await_finding(&nodes[0], "its bind cannot be used");
 
     append(["cluster-arbiter yes", "unixsocket /no/such/socket", ""]);
