@@ -114,7 +114,16 @@ impl Gossip {
         self.end();
     }
 
-    /// Sends MFSTART, which asks the primary to pause its clients for a manual failover.
+    /// Returns whether this node is not [silent](Self::set_silent), and has a connection to `node`.
+    #[must_use]
+    pub fn can_send(&self, node: &NodeId) -> bool {
+        let Cluster { nodes, links, .. } = &self.cluster;
+        let is_linked = |peer: &Peer| peer.links().any(|link| links.is_connected(link));
+        !self.sender.is_silent() && nodes.known(node).is_some_and(is_linked)
+    }
+
+    /// Sends MFSTART, which asks the primary to pause its clients for a manual failover. Does nothing
+    /// unless [`Self::can_send`] holds.
     pub fn send_mfstart(&mut self, to: NodeId) {
         self.sender.send_to(&mut self.cluster, &to, Body::MfStart);
         self.end();

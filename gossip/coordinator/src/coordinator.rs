@@ -68,6 +68,8 @@ pub struct Coordinator {
     /// Whether a replica has requested votes since this primary paused its writes for it.
     has_candidate: bool,
     pause_notice: PauseNotice,
+    /// The primary for which this replica holds an MFSTART until it can be sent, as after a freeze.
+    pub(crate) unsent_mfstart: Option<NodeId>,
     /// The last argument of [`Self::refuse_failover`].
     refuses_failover: bool,
     /// The primary whose snapshot this replica has loaded since its last [`DataStatus`].
@@ -122,6 +124,7 @@ impl Coordinator {
             awaits_revocation: false,
             has_candidate: false,
             pause_notice: PauseNotice::default(),
+            unsent_mfstart: None,
             refuses_failover: false,
             copied_from: None,
             options,
@@ -607,6 +610,8 @@ impl Coordinator {
     fn dispatch_action(&mut self) -> bool {
         if let Some(action) = self.manual.poll_action() {
             action.dispatch(&mut Handler(self));
+        } else if let Some(to) = self.unsent_mfstart.take_if(|to| self.gossip.can_send(to)) {
+            self.gossip.send_mfstart(to);
         } else if let Some(action) = self.voter.poll_action() {
             match action {
                 // The voter state machine waits until its vote is reported as saved. Report that
@@ -1128,7 +1133,7 @@ impl ElectionHandler for Handler<'_> {
 
 impl ManualHandler for Handler<'_> {
     fn send_mfstart(&mut self, to: NodeId) {
-        self.0.gossip.send_mfstart(to);
+        self.0.unsent_mfstart = Some(to);
     }
 
     fn start_election(&mut self) {
@@ -1173,6 +1178,7 @@ impl ManualHandler for Handler<'_> {
     }
 
     fn ended(&mut self, how: ManualEnd) {
+        self.0.unsent_mfstart = None;
         self.0.pause_notice = PauseNotice::default();
         if how == ManualEnd::TimedOut {
             self.0.notify(Notice::ManualTimedOut);

@@ -53,6 +53,6 @@ impl Coordinator {
         // These state machines are small, so hash their `Debug` output, which also covers any field
         // added later. Writing to a hasher never fails.
         let _ = write!(state, "{:?}{:?}", self.voter, self.election);
-        let _ = write!(state, "{:?}", self.manual);
+        let _ = write!(state, "{:?}{:?}", self.manual, self.unsent_mfstart);
     }
 }

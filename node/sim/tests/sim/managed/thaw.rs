@@ -62,6 +62,20 @@ fn replica_that_is_frozen_during_its_promotion_acknowledges_no_write() {
 }
 
 #[test]
+fn replica_that_is_still_silent_after_a_freeze_completes_a_planned_failover() {
+    for freeze in [World::suspend_process, World::suspend_data_plane] {
+        let (mut world, [_, replica, _]) = recommended("");
+        let client = world.client(replica);
+        freeze(&mut world, replica);
+        world.send(client, b"CLUSTER FAILOVER\r\n");
+        world.advance_ms(6050);
+        world.resume_process(replica).unwrap();
+        world.wait_for(2000, |it| it.is_primary(replica));
+        assert_eq!(world.read(client), OK);
+    }
+}
+
+#[test]
 fn primary_that_was_not_replaced_serves_again() {
     for (freeze_ms, outage_ms) in [(2000, 0), (8000, 500)] {
         let (mut world, hosts) = recommended("");
