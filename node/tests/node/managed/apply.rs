@@ -101,7 +101,8 @@ fn dry_run_reports_drift_and_the_password_changes_with_the_file() {
         ("REDISCLI_AUTH", "hidden"),
         ("SHOAL_PREVIOUS_PASS", "hidden"),
     ];
-    expect_success(run_shoal_with(&args, &environment));
+    let output = expect_success(run_shoal_with(&args, &environment));
+    assert_contains!(output, "The previous password stays valid");
     assert_eq!(["newer", "hidden"].map(login), ["OK"; 2]);
     expect_success(run_shoal_with(&args, &environment[..1]));
     assert_eq!(login("newer"), "OK");
