@@ -180,7 +180,12 @@ fn revocation_advice(options: &Options) -> Option<String> {
 
 fn restart_advice(plan: &Plan) -> Option<String> {
     let names = plan.needs_restart.join(", ");
-    (!names.is_empty()).then(|| format!("These options need a restart with the file: {names}. Put them into the file with which each node starts"))
+    (!names.is_empty()).then(|| {
+        format!(
+            "These options need a restart with the file: {names}. A node reads only its own file, \
+             which must have them by then"
+        )
+    })
 }
 
 fn target_of(options: &Options, file: ConfigFile) -> Target {
@@ -291,22 +296,22 @@ struct Includes {
 
 impl Host for Includes {
     fn read(&mut self, path: &[u8]) -> Result<Vec<u8>, String> {
-        let pattern = Path::new(OsStr::from_bytes(path));
-        let explain = |reason| match pattern.is_relative() && !self.dir.as_os_str().is_empty() {
+        let explain = |reason| match !path.starts_with(b"/") && !self.dir.as_os_str().is_empty() {
             true => format!(
                 "{reason}. A relative path starts at dir, which is {}",
                 self.dir.display()
             ),
             false => reason,
         };
-        // A pattern may match nothing, but then its directory must show that there is nothing.
-        let is_literal = |part: &&OsStr| !part.as_bytes().iter().any(|byte| b"*?[".contains(byte));
-        let literal = PathBuf::from_iter(pattern.iter().take_while(is_literal));
-        if self.is_complete && literal != pattern {
-            let directory = Path::new(".").join(&self.dir).join(literal);
-            std::fs::read_dir(directory).map_err(|error| explain(error_text(&error)))?;
+        let text = shoal_platform::fs::read_included(&self.dir, path).map_err(explain)?;
+        // Each file that a pattern matches adds at least a line break.
+        let is_pattern = path.iter().any(|byte| b"*?[".contains(byte));
+        match self.is_complete && is_pattern && text.is_empty() {
+            true => Err(explain(
+                "no file matches. If none is meant to, add an empty one".into(),
+            )),
+            false => Ok(text),
         }
-        shoal_platform::fs::read_included(&self.dir, path).map_err(explain)
     }
 
     fn change_dir(&mut self, path: &[u8]) -> Result<Vec<u8>, String> {

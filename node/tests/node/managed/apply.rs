@@ -39,6 +39,7 @@ fn file_is_validated_without_a_node() {
     let home = tempfile::tempdir().unwrap();
     let run = |text: &str, args: &str| apply(home.path(), text, args);
     std::fs::create_dir(home.path().join("conf.d")).unwrap();
+    std::fs::write(home.path().join("conf.d/empty.acl"), "").unwrap();
     std::fs::write(home.path().join("conf.d/a.conf"), "\nhz often\n").unwrap();
     let file = format!(
         "include {ROOT}/packaging/recommended.conf\ncluster-name orders\n\
@@ -57,6 +58,7 @@ fn file_is_validated_without_a_node() {
     expect(run("dir conf.d\ninclude *.conf", ""), 1, "*.conf:2: hz: ");
     for (pattern, code, part) in [
         ("conf.d/*.acl", 0, "is valid"),
+        ("*.acl", 1, "no file matches"),
         ("absent/*.conf", 1, "absent/"),
     ] {
         let text = format!("include {pattern}\n{file}");

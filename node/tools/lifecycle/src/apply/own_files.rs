@@ -8,6 +8,8 @@ use super::Target;
 use super::running::Running;
 use crate::cluster::Node;
 
+const UPDATE: &str = "Update the file with which each node starts";
+
 /// Omits the options in `needs_restart`, which the plan has named already.
 pub(super) fn outdated(
     running: &Running<'_>,
@@ -26,16 +28,18 @@ pub(super) fn outdated(
     }
     let sentence = |(effect, names): (String, Vec<String>)| {
         let names = names.join(", ");
-        format!("A restart of {names} would {effect}. Update the file with which each node starts")
+        format!("A restart of {names} would {effect}")
     };
     groups.into_iter().map(sentence).collect()
 }
 
 fn effect_of_restart(node: &Node, needs_restart: &[&str]) -> Option<String> {
     if let Some(problem) = &node.status.restart_problem {
-        return Some(format!("fail: {problem}"));
+        return Some(format!("fail: {problem}. {UPDATE}"));
     }
     let changes = node.status.restart_changes.iter().map(String::as_str);
     let names = Vec::from_iter(changes.filter(|name| !needs_restart.contains(name)));
-    (!names.is_empty()).then(|| format!("change {}", names.join(", ")))
+    let names = names.join(", ");
+    (!names.is_empty())
+        .then(|| format!("change {names}. {UPDATE}, or restart it if its file is right"))
 }
