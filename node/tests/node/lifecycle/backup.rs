@@ -226,6 +226,14 @@ fn interrupted_restore_resumes_only_on_the_same_cluster() {
     target.wait_for_state("ok");
     target.ok(&["SET", "live", "1"]);
     assert_contains!(restore(&target).1, "already has 1 key");
+
+    let (target, other) = (single_shard(&[]), Node::start(shoal(), &[]));
+    other.ok(&["CLUSTER", "MEET", "127.0.0.1", &target.port.to_string()]);
+    other.wait_for_state("ok");
+    interrupt(&target);
+    let (ok, output) = restore(&other);
+    assert!(ok, "{output}");
+    assert_eq!(target.text(&["DBSIZE"]), "100");
 }
 
 #[test]

@@ -55,7 +55,7 @@ pub(crate) struct Options {
     /// A server, a Sentinel or any node of a cluster (HOST:PORT, a local PORT or a URL), or an RDB
     /// file.
     source: String,
-    /// Any node of the target cluster.
+    /// Any node of the target cluster, or several with commas.
     target: Endpoints,
     /// State file for resuming an interrupted import [default: a file in ~/.local/state/shoal].
     #[arg(long, value_name = "FILE")]

@@ -237,7 +237,18 @@ async fn open(
     let files = manifest.shard_files(store)?;
     let snapshot = tokio::task::spawn_blocking(|| Snapshot::of_shards(files)).await;
     let source = Source::of_files(Box::new(snapshot.map_err(|error| error.to_string())??));
-    let state = StateFiles::default_path(&manifest.id(), &id);
+    // An interrupted run may have used another member.
+    let state_of = |id: &str| StateFiles::default_path(&manifest.id(), id);
+    let members = target
+        .writer()
+        .member_ids()
+        .map(|member| state_of(member.as_str()));
+    let states = Vec::from_iter(std::iter::once(state_of(&id)).chain(members));
+    let state = states
+        .iter()
+        .find(|state| state.exists())
+        .unwrap_or(&states[0])
+        .clone();
     Ok((source, state, target))
 }
 

@@ -4,9 +4,12 @@ use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::PathBuf;
 
+use sha2::{Digest, Sha256};
 use shoal_archive::import::Storage;
 
 const READ_LEN: u64 = 256 << 10;
+/// File systems allow 255 bytes, which must include the suffixes.
+const NAME_LEN_MAX: usize = 240;
 
 /// The path of a state file, which the names of the other files extend.
 pub(super) struct StateFiles(pub(super) PathBuf);
@@ -23,10 +26,15 @@ impl StateFiles {
                 '_'
             }
         };
-        let name: String = format!("import-{source}-to-{target}")
+        let mut name: String = format!("import-{source}-to-{target}")
             .chars()
             .map(safe)
             .collect();
+        if name.len() > NAME_LEN_MAX {
+            let digest = Sha256::digest(&name);
+            name.truncate(name.floor_char_boundary(NAME_LEN_MAX - 2 * digest.len()));
+            name.extend(digest.iter().map(|byte| format!("{byte:02x}")));
+        }
         let folder = state.map(|state| state.join("shoal"));
         folder.unwrap_or_default().join(name)
     }
@@ -86,5 +94,18 @@ impl Storage for StateFiles {
                 .sync_all()?;
             fs::rename(self.file(from), path)
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_lists_of_nodes_give_short_and_distinct_names() {
+        let list = "shoal-0.shoal-nodes.production.svc.cluster.local:6379,".repeat(5);
+        let [one, other] = ["a", "b"].map(|target| StateFiles::default_path(&list, target));
+        assert_ne!(one, other);
+        assert_eq!(one.file_name().unwrap().len(), NAME_LEN_MAX);
     }
 }
