@@ -174,7 +174,10 @@ fn verdict(plan: &Plan, options: &Options) -> String {
 fn revocation_advice(options: &Options) -> Option<String> {
     let is_kept = environment(PREVIOUS_PASSWORD).is_some() && !options.before_restart;
     is_kept.then(|| {
-        format!("The previous password stays valid. To revoke it, run the command without {PREVIOUS_PASSWORD}")
+        format!(
+            "The previous password stays valid. To revoke it, run the command without \
+             {PREVIOUS_PASSWORD}"
+        )
     })
 }
 
