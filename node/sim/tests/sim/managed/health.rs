@@ -625,6 +625,22 @@ fn successor_that_has_served_well_is_replaced_after_the_same_fault() {
 }
 
 #[test]
+fn primary_must_keep_accepting_new_connections() {
+    let (mut world, [primary, ..]) = recommended("");
+    let accepted = |world: &mut World| -> u64 {
+        let count = world.info_field(primary, "stats", "total_connections_received");
+        count.unwrap().parse().unwrap()
+    };
+    world.advance_ms(RECOVERY_MS);
+    let first = accepted(&mut world);
+    let before = accepted(&mut world);
+    // Each of the other two voters connects every 7.5 seconds.
+    world.advance_ms(32_000);
+    let own = before - first;
+    assert!(accepted(&mut world) - before - own >= 8);
+}
+
+#[test]
 fn primary_is_checked_often_only_while_it_takes_writes() {
     let (mut world, [primary, ..]) = recommended("");
     let [idle, busy] = [false, true].map(|writes| {
