@@ -18,26 +18,24 @@
 //! | `m` key | A key's slot leaves the shard and returns, with a wrong value in the target. |
 //! | `c` | Copy the slots that have returned. |
 //!
-//! The target includes the files of the replay, because `shoal-tools` needs a runtime. The modules
-//! below replace the parts of that crate which those files import.
+//! The target includes the files of the replay, because they are private to `shoal-archive`. The
+//! imports and modules below stand for the parts of that crate which those files use.
 #![no_main]
 #![allow(
     dead_code,
     reason = "the target uses only a part of the included files"
 )]
 
-#[path = "../../../../node/tools/src/extensions.rs"]
-pub(crate) mod extensions;
 #[path = "../../shared/script.rs"]
 mod script;
 
-#[path = "../../../../node/tools/src/import/follow"]
+#[path = "../../../../node/tools/archive/src/import/follow"]
 mod follow {
     mod batch;
     mod key;
     mod ranges;
     mod replay;
-    #[path = "../../../../../fuzz/fuzz_targets/node/import_follow/session.rs"]
+    #[path = "../../../../../../fuzz/fuzz_targets/node/import_follow/session.rs"]
     pub(super) mod session;
     mod slots;
 
@@ -50,16 +48,17 @@ mod follow {
 }
 
 pub(crate) mod import {
-    pub(crate) mod source {
-        pub(crate) const fn now_ms() -> i64 {
-            0
-        }
+    pub(crate) use shoal_archive::import::{KeyError, TTL_SLACK_MS, is_same};
+
+    pub(crate) fn explain_rejection(_: &[u8], error: &str) -> String {
+        error.into()
     }
 }
 
 use follow::session::Session;
 use libfuzzer_sys::fuzz_target;
 use script::Script;
+use shoal_archive::{DatabaseMap, Error, command, piece, writer};
 
 fuzz_target!(|data: &[u8]| {
     let mut session = Session::new();

@@ -202,7 +202,9 @@ impl Session {
     fn execute_batch(&mut self) {
         let (mut batch, mut defects) = (std::mem::take(&mut self.batch), Defects::default());
         for operation in batch.runs().flatten() {
-            defects.check(operation, &self.execute(operation)).unwrap();
+            defects
+                .check(operation, &self.execute(operation), NOW.0)
+                .unwrap();
         }
         for (key, defect) in defects.list {
             assert!(self.has_failed, "{key:?}: {defect:?}");

@@ -2,7 +2,8 @@
 
 use core::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
+use shoal_observer::Info;
 use shoal_resp::{Decoder, Frame, Limits, write_command};
 use shoal_slots::Address;
 
@@ -11,8 +12,10 @@ use crate::error::{Error, Result};
 use crate::io::{Io, Socket, suspend};
 use crate::link::{Link, LinkError, encode};
 
-/// The longest silence of a server that executes a pipeline of [`Link::exchange`].
+/// The longest silence of a server that executes a pipeline of [`Connection::exchange`].
 const PIPELINE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The length of a RESP type, a 64-bit number and a line ending.
+const HEADER_LEN_MAX: usize = 23;
 
 /// A connection, which closes when it is dropped. Drop it after an error, because replies may be
 /// outstanding.
@@ -28,21 +31,14 @@ pub(crate) struct Connection {
 
 impl Connection {
     pub(crate) fn open(io: &Io, address: &Address) -> Self {
-        Self::open_with(io, address, false, Limits::default())
-    }
-
-    /// Connects to the source of an import.
-    pub(crate) fn open_source(io: &Io, address: &Address) -> Self {
-        // A reply to `DUMP` can be longer than the longest argument of a request.
         let mut limits = Limits::default();
-        limits.bulk_len_max = u32::MAX.into();
-        Self::open_with(io, address, true, limits)
-    }
-
-    fn open_with(io: &Io, address: &Address, is_import_source: bool, limits: Limits) -> Self {
+        if io.is_import_source {
+            // A reply to `DUMP` can be longer than the longest argument of a request.
+            limits.bulk_len_max = u32::MAX.into();
+        }
         let id = ConnectionId {
             number: io.random(),
-            is_import_source,
+            is_import_source: io.is_import_source,
         };
         io.mailbox().sockets.insert(id, Socket::default());
         io.act(Action::Connect(id, address.clone()));
@@ -92,18 +88,26 @@ impl Connection {
             if let Some(frame) = decoded.map_err(|error| error.to_string())? {
                 return Ok(frame);
             }
-            let mut deadline = self.io.now() + timeout;
-            let mut is_first_wait = true;
-            loop {
-                match self.receive()? {
-                    Some(bytes) => break self.input.extend_from_slice(&bytes),
-                    None if self.io.is_due(deadline) => return Err("timed out".into()),
-                    None => suspend().await,
+            self.fill(timeout).await?;
+        }
+    }
+
+    /// Waits for more input.
+    async fn fill(&mut self, timeout: Duration) -> Result<(), String> {
+        let mut deadline = self.io.now() + timeout;
+        let mut is_first_wait = true;
+        loop {
+            match self.receive()? {
+                Some(bytes) => {
+                    self.input.extend_from_slice(&bytes);
+                    return Ok(());
                 }
-                // The time of the first poll is outdated if a file has blocked the task since.
-                if core::mem::take(&mut is_first_wait) {
-                    deadline = self.io.now() + timeout;
-                }
+                None if self.io.is_due(deadline) => return Err("timed out".into()),
+                None => suspend().await,
+            }
+            // The time of the first poll is outdated if a file has blocked the task since.
+            if core::mem::take(&mut is_first_wait) {
+                deadline = self.io.now() + timeout;
             }
         }
     }
@@ -171,10 +175,14 @@ impl Connection {
             LinkError::Refused(reply) => Error::of_reply(&self.address, reply.as_bytes()),
         }
     }
-}
 
-impl Link for Connection {
-    async fn exchange(&mut self, request: &[u8], count: usize) -> Result<Vec<Frame>, LinkError> {
+    /// Sends a pipeline of encoded commands, and returns `count` replies, including error replies.
+    /// The server may take long for each.
+    pub(crate) async fn exchange(
+        &mut self,
+        request: &[u8],
+        count: usize,
+    ) -> Result<Vec<Frame>, LinkError> {
         self.send(request.to_vec());
         let mut replies = Vec::with_capacity(count);
         while replies.len() < count {
@@ -184,6 +192,38 @@ impl Link for Connection {
         Ok(replies)
     }
 
+    /// Executes `INFO` or `CLUSTER INFO`.
+    pub(crate) async fn info(&mut self, args: &[&str]) -> Result<Info, LinkError> {
+        Ok(Info::from(&self.request(args).await?))
+    }
+
+    /// Consumes the header of the next reply, and returns its length, if the reply has the RESP
+    /// type `marker` and is not null.
+    pub(crate) async fn read_header(&mut self, marker: u8) -> Result<Option<usize>, LinkError> {
+        while !self.input.contains(&b'\n') && self.input.len() < HEADER_LEN_MAX {
+            let filled = self.fill(PIPELINE_TIMEOUT).await;
+            filled.map_err(LinkError::Unreachable)?;
+        }
+        let mut lines = self.input.split_inclusive(|byte| *byte == b'\n');
+        let line = lines.next().unwrap_or_default();
+        let digits = line.strip_prefix(&[marker]).unwrap_or_default();
+        let len = String::from_utf8_lossy(digits).trim_end().parse().ok();
+        let consumed = len.map_or(0, |_| line.len());
+        self.input.advance(consumed);
+        Ok(len)
+    }
+
+    /// Returns the next `len` bytes of a reply whose header has been read.
+    pub(crate) async fn read_exact(&mut self, len: usize) -> Result<Bytes, LinkError> {
+        while self.input.len() < len {
+            let filled = self.fill(PIPELINE_TIMEOUT).await;
+            filled.map_err(LinkError::Unreachable)?;
+        }
+        Ok(self.input.split_to(len).freeze())
+    }
+}
+
+impl Link for Connection {
     async fn request(&mut self, args: &[&str]) -> Result<Frame, LinkError> {
         self.send(encode(args));
         let reply = self.reply_within(self.timeout).await;

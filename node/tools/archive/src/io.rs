@@ -5,7 +5,7 @@
 
 use core::cell::{RefCell, RefMut};
 use core::future::poll_fn;
-use core::pin::Pin;
+use core::pin::{Pin, pin};
 use core::task::{Context, Poll, Waker};
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -18,11 +18,20 @@ use shoal_slots::{Address, Instant, Now, UnixMillis};
 
 use crate::action::{Action, ConnectionId, Request, RequestId, Response, StoreError};
 use crate::event::Event;
-use crate::import::DatabaseMode;
+use crate::import::{Answers, ImportEvent};
 
 /// A handle to the mailbox.
 #[derive(Clone)]
-pub(crate) struct Io(Rc<(RefCell<Mailbox>, RefCell<Pcg64Mcg>)>);
+pub(crate) struct Io {
+    shared: Rc<Shared>,
+    /// Whether the connections of this handle lead to the source of an import.
+    pub(crate) is_import_source: bool,
+}
+
+struct Shared {
+    mailbox: RefCell<Mailbox>,
+    rng: RefCell<Pcg64Mcg>,
+}
 
 #[derive(Default)]
 pub(crate) struct Mailbox {
@@ -42,8 +51,7 @@ pub(crate) struct Mailbox {
     pub(crate) wants_snapshots: bool,
     /// The address that replaces the configured one of the source.
     pub(crate) relocation: Option<Address>,
-    /// The driver's answer to an import.
-    pub(crate) database_mode: Option<DatabaseMode>,
+    pub(crate) answers: Answers,
 }
 
 #[derive(Default)]
@@ -55,16 +63,30 @@ pub(crate) struct Socket {
 
 impl Io {
     pub(crate) fn new(seed: u64) -> Self {
-        let rng = RefCell::new(Pcg64Mcg::seed_from_u64(seed));
-        Self(Rc::new((RefCell::default(), rng)))
+        let shared = Shared {
+            mailbox: RefCell::default(),
+            rng: RefCell::new(Pcg64Mcg::seed_from_u64(seed)),
+        };
+        Self {
+            shared: Rc::new(shared),
+            is_import_source: false,
+        }
+    }
+
+    /// Returns a handle whose connections use the login for the source of an import.
+    pub(crate) fn for_source(&self) -> Self {
+        Self {
+            is_import_source: true,
+            ..self.clone()
+        }
     }
 
     pub(crate) fn mailbox(&self) -> RefMut<'_, Mailbox> {
-        self.0.0.borrow_mut()
+        self.shared.mailbox.borrow_mut()
     }
 
     pub(crate) fn random(&self) -> u64 {
-        self.0.1.borrow_mut().next_u64()
+        self.shared.rng.borrow_mut().next_u64()
     }
 
     pub(crate) fn now(&self) -> Instant {
@@ -134,6 +156,11 @@ impl Io {
         self.emit(Event::Notice(text));
     }
 
+    /// Reports a warning of an import.
+    pub(crate) fn warn(&self, text: String) {
+        self.emit(ImportEvent::Warning(text).into());
+    }
+
     pub(crate) fn progress(&self, stage: &'static str, done: u64, total: u64) {
         self.emit(Event::Progress { stage, done, total });
     }
@@ -147,6 +174,19 @@ pub(crate) async fn suspend() {
         false => Poll::Pending,
     })
     .await;
+}
+
+/// Awaits `work`, and calls `interrupt` before each poll. An output of that call cancels `work`.
+pub(crate) async fn interruptible<T>(
+    mut interrupt: impl FnMut() -> Option<T>,
+    work: impl Future<Output = T>,
+) -> T {
+    let mut work = pin!(work);
+    poll_fn(|context| match interrupt() {
+        Some(output) => Poll::Ready(output),
+        None => work.as_mut().poll(context),
+    })
+    .await
 }
 
 /// A future that runs beside its owner, whenever the owner polls it.

@@ -4,14 +4,6 @@ use shoal_resp::{Frame, write_command};
 
 /// A connection to one server. Drop it after [`LinkError::Unreachable`].
 pub trait Link {
-    /// Sends a pipeline of encoded commands, and returns `count` replies, including error replies.
-    /// The server may take long for each.
-    fn exchange(
-        &mut self,
-        request: &[u8],
-        count: usize,
-    ) -> impl Future<Output = Result<Vec<Frame>, LinkError>>;
-
     /// Executes a command that a healthy server answers at once. An error reply becomes
     /// [`LinkError::Refused`].
     fn request(&mut self, args: &[&str]) -> impl Future<Output = Result<Frame, LinkError>>;
@@ -36,6 +28,11 @@ impl LinkError {
             Some(error) => Err(Self::Refused(String::from_utf8_lossy(error).into_owned())),
             None => Ok(()),
         }
+    }
+
+    /// Returns whether this is an error reply whose first word is `code`.
+    pub(crate) fn is(&self, code: &str) -> bool {
+        matches!(self, Self::Refused(text) if text.split(' ').next() == Some(code))
     }
 }
 

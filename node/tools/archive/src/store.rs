@@ -79,6 +79,12 @@ impl Store {
         self.call(Request::Delete { name }).await.map(drop)
     }
 
+    /// Deletes an object without waiting for the result.
+    pub(crate) fn discard(&self, name: String) {
+        let id = RequestId(self.io.random());
+        self.io.act((self.action)(id, Request::Delete { name }));
+    }
+
     pub(crate) async fn list(
         &self,
         prefix: &str,

@@ -12,6 +12,7 @@ use shoal_slots::{Address, DatabaseSet, Instant, NodeId, ReplId, SLOT_COUNT, Slo
 use crate::connection::{Connection, text};
 use crate::error::{Error, Result};
 use crate::io::{Io, suspend};
+use crate::link::encode;
 use crate::probe::{self, Probe};
 
 /// The longest silence of a node that executes a batch of writes.
@@ -36,6 +37,8 @@ pub(crate) struct Locator {
     pub(crate) ids: BTreeSet<NodeId>,
     /// The nodes that redirections have named. They are connected even if they have no slots.
     pub(crate) named: BTreeSet<Address>,
+    /// A command for each new connection to a primary. An error reply to it is ignored.
+    pub(crate) setup: Option<&'static [&'static str]>,
     /// Whether the primaries must agree on the slots, because the caller follows no redirections.
     is_exact: bool,
     attempts: usize,
@@ -52,6 +55,7 @@ impl Locator {
             members: Vec::new(),
             ids: BTreeSet::new(),
             named: BTreeSet::new(),
+            setup: None,
             is_exact: true,
             attempts: 0,
             timeout,
@@ -225,6 +229,10 @@ impl Locator {
             }
             None => return Err(connection.unavailable(NOT_SERVING)),
         };
+        if let Some(setup) = self.setup {
+            connection.send(encode(setup));
+            connection.reply().await?;
+        }
         connection.timeout = WRITE_TIMEOUT;
         Ok(Primary {
             connection,

@@ -4,7 +4,6 @@ use core::fmt;
 use core::ops::ControlFlow;
 use core::pin::Pin;
 use core::task::{Context, Poll, Waker};
-use std::rc::Rc;
 
 use shoal_keyspace::Extensions;
 use shoal_slots::{Address, Now};
@@ -14,7 +13,7 @@ use crate::archiver::{self, ArchiveConfig};
 use crate::error::Result;
 #[cfg(doc)]
 use crate::event::Event;
-use crate::import::{self, DatabaseMode, ImportConfig, Input, Storage};
+use crate::import::{self, Answer, ImportConfig};
 use crate::io::{Io, Job};
 use crate::reader::{self, ReadConfig};
 use crate::restore::{self, RestoreConfig};
@@ -86,18 +85,17 @@ impl Task {
         Self::new(seed, |io| reader::run(io, config))
     }
 
-    /// Creates an import, which resumes from the state in `storage`. It succeeds only if its last
-    /// comparison has found nothing to copy.
+    /// Creates an import, which reports [`Event::Import`] and needs [`Self::answer`].
     #[doc(hidden)]
     #[must_use]
-    pub fn import(config: ImportConfig, input: Input, storage: Rc<dyn Storage>, seed: u64) -> Self {
-        Self::new(seed, |io| import::run(io, config, input, storage))
+    pub fn import(config: ImportConfig, seed: u64) -> Self {
+        Self::new(seed, |io| import::run(io, config))
     }
 
-    /// Answers [`ImportEvent::ModeNeeded`](import::ImportEvent::ModeNeeded).
+    /// Passes the driver's answer or request to an import.
     #[doc(hidden)]
-    pub fn choose_database_mode(&mut self, mode: DatabaseMode) {
-        self.io.mailbox().database_mode = Some(mode);
+    pub fn answer(&mut self, answer: Answer) {
+        self.io.mailbox().answers.insert(answer);
     }
 
     /// Creates a task that runs `procedure`, which may wait only for its writer.
@@ -112,6 +110,7 @@ impl Task {
 
     /// Creates a writer, and an endless task that runs its calls in [`Self::poll_call`].
     #[doc(hidden)]
+    #[deprecated = "use `Task::write`"]
     #[must_use]
     pub fn with_writer(config: WriteConfig, seed: u64) -> (Self, Writer) {
         let task = Self::new(seed, |_| core::future::pending());
@@ -121,6 +120,7 @@ impl Task {
 
     /// Like [`Self::poll`], for a `call` of this task's writer. Ends with the call's output.
     #[doc(hidden)]
+    #[deprecated = "use `Task::write`"]
     pub fn poll_call<T>(
         &mut self,
         now: Now,
@@ -181,8 +181,8 @@ impl Task {
         }
     }
 
-    /// Replaces the address of the source of an archiver, a reader or an import, for example with that
-    /// of the primary that Sentinel has promoted. Other tasks ignore the call.
+    /// Replaces the address of the source of an archiver or a reader, for example with that of the
+    /// primary that Sentinel has promoted. Other tasks ignore the call.
     pub fn relocate(&mut self, node: Address) {
         self.io.mailbox().relocation = Some(node);
     }
@@ -193,7 +193,7 @@ impl Task {
     }
 
     /// Makes an archiver store the writes that it has received, and finish within five seconds.
-    /// Other tasks ignore the call.
+    /// An import that follows its source releases the target, and fails. Other tasks ignore the call.
     pub fn stop(&mut self) {
         self.io.mailbox().is_stopping = true;
     }

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::ops::ControlFlow;
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -67,22 +65,6 @@ impl Driver {
                 Action::Event(event) => return Ok(Some(event)),
                 Action::Finished(result) => return result.map(|()| None),
                 action => self.perform(action).await,
-            }
-        }
-    }
-
-    /// Runs a `call` of the task's writer to its end, and passes its notices to `notify`.
-    pub(crate) async fn complete<T>(
-        &mut self,
-        call: impl Future<Output = T>,
-        notify: fn(&str),
-    ) -> T {
-        let mut call = pin!(call);
-        loop {
-            match self.task.poll_call(self.clock.now(), call.as_mut()) {
-                ControlFlow::Break(output) => return output,
-                ControlFlow::Continue(Action::Event(Event::Notice(text))) => notify(&text),
-                ControlFlow::Continue(action) => self.perform(action).await,
             }
         }
     }

@@ -7,10 +7,9 @@ use std::path::PathBuf;
 use std::{fs, io};
 
 use indicatif::HumanDuration;
+use shoal_slots::NodeId;
 
 use super::state_files::StateFiles;
-use super::target::Target;
-use crate::remote::text_of;
 
 pub(super) struct CutOverRecord {
     /// One path for each node of the cluster. The record can be at any of them.
@@ -18,14 +17,12 @@ pub(super) struct CutOverRecord {
 }
 
 impl CutOverRecord {
-    pub(super) async fn of(target: &mut Target) -> Result<Self, String> {
-        let replies = target.broadcast(&[b"CLUSTER", b"NODES"]).await?;
-        let nodes = replies.first().map(text_of).unwrap_or_default();
-        let ids = nodes.lines().filter_map(|line| line.split(' ').next());
-        let paths = ids
-            .map(|id| StateFiles::default_path("cut-over", id))
-            .collect();
-        Ok(Self { paths })
+    /// Returns the record of the cluster whose nodes have these `ids`.
+    pub(super) fn of(ids: &[NodeId]) -> Self {
+        let path = |id: &NodeId| StateFiles::default_path("cut-over", id.as_str());
+        Self {
+            paths: ids.iter().map(path).collect(),
+        }
     }
 
     /// Returns a warning if a cut-over to the cluster has been recorded.

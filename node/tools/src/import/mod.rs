@@ -1,12 +1,11 @@
 //! `shoal import`: copies a server, a cluster or an RDB file into a cluster, and verifies the copy.
 //!
-//! With `--follow`, the tool replicates the source; see `follow`. Otherwise, `runner` drives the
-//! import of `shoal-archive`, which works with any server that has `SCAN` and `DUMP`.
+//! The import of `shoal-archive` makes all decisions. `runner` drives it, and the other modules read
+//! its files and talk to the user.
 
-mod check;
+mod contact;
 mod cut_over_record;
 mod follow;
-mod modules;
 mod rdb_items;
 mod report;
 pub(crate) mod restore;
@@ -14,34 +13,30 @@ mod runner;
 pub(crate) mod snapshot;
 mod source;
 mod state_files;
-mod target;
 
 use std::cell::Cell;
 use std::io::{IsTerminal, stdin};
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::{Args, Parser, ValueEnum};
 use shoal_archive::DatabaseMap;
-use shoal_archive::import::{DatabaseMode, ImportConfig, ImportEvent, check_room};
-use shoal_archive::writer::Demand;
+use shoal_archive::import::{DatabaseMode, FollowConfig, ImportConfig};
+use tokio::signal::unix::{SignalKind, signal};
 
 use crate::console::{Console, ConsoleOptions};
 use crate::extensions::extensions;
-use crate::remote::sentinels::{Lookup, SentinelOptions};
-use crate::remote::{Address, Endpoint, Endpoints, Login, SourceLogin};
+use crate::remote::sentinels::SentinelOptions;
+use crate::remote::{Address, Endpoints, Login, SourceLogin};
 use crate::terminal;
 use cut_over_record::CutOverRecord;
-use report::Report;
 use runner::Runner;
-use source::Seed;
+use source::Source;
 use state_files::StateFiles;
-use target::Target;
 
 /// The exit code for a failure after which the cluster is in use, and must not be flushed.
 const FAILED_AFTER_CUT_OVER: u8 = 3;
-const SCRIPTS_NOT_COPIED: &str =
-    "Cached scripts are not copied, so EVALSHA fails with NOSCRIPT until clients load them again";
 const STOPPED: &str = "Stopped. To resume, run the same command again";
 
 /// Copy a server, a cluster or an RDB file into a cluster, and verify the copy.
@@ -171,6 +166,17 @@ struct FollowOptions {
     yes: bool,
 }
 
+impl FollowOptions {
+    fn config(&self) -> Option<FollowConfig> {
+        let mut config = FollowConfig::default();
+        config.auto_cut_over = self.auto_cut_over;
+        config.quiet_period = Duration::from_millis(self.quiet_period.into());
+        config.keep_copy = self.keep_copy;
+        config.flush = self.flush;
+        self.enabled.then_some(config)
+    }
+}
+
 /// Runs `shoal import` with the arguments of the process.
 pub fn main() -> ExitCode {
     let options: Options = terminal::options();
@@ -191,96 +197,33 @@ async fn import(
     console: &Console,
     has_switched: &Cell<bool>,
 ) -> Result<String, String> {
-    let text = &options.source;
+    // Without a handler, an early request for the cut-over would end the process.
+    let request = (options.follow.enabled).then(|| signal(SignalKind::user_defined1()));
+    let request = request.transpose().map_err(|error| error.to_string())?;
     let access = options.login.prepare(options.target.first())?;
     let address = options.target.choose(&access).await;
-    let is_file = source::is_file(text);
-    let mut target = Target::open_for(access, address.clone(), is_file).await?;
-    let (mut source, seed, name) = if is_file {
-        // Canonicalize the path, so that the state file gets the same name from any directory.
-        let name = std::fs::canonicalize(text).map_or(text.clone(), |it| it.display().to_string());
-        (source::open_file(text.as_ref())?, None, name)
-    } else {
-        let prepare = |source: &Endpoint| {
-            (options.source_login).prepare(source, &options.login, options.target.first())
-        };
-        let endpoints: Endpoints = text.parse()?;
-        let access = prepare(endpoints.first())?;
-        let endpoint = endpoints.choose_endpoint(&access).await;
-        // A URL can contain a password, which must not become part of a file name.
-        let name = match text.contains("://") {
-            true => endpoint.address.to_string(),
-            false => text.clone(),
-        };
-        let lookup = Lookup {
-            options: &options.sentinel,
-            source: endpoint,
-            access: &access,
-            prepare: &prepare,
-        };
-        let sentinels = match options.follow.enabled {
-            true => lookup.any(|text| console.warn(text)).await?,
-            false => lookup.named().await?,
-        };
-        let (name, mut seed) = match sentinels {
-            Some(found) => (
-                format!("{name}/{}", found.name),
-                Seed::Sentinels(Box::new(found)),
-            ),
-            None => (name, Seed::Node(endpoint.address.clone())),
-        };
-        let is_unidentified = matches!(seed, Seed::Node(_));
-        let source = seed.open(access).await.map_err(|why| {
-            match is_unidentified && (why.contains("NOAUTH") || why.contains("WRONGPASS")) {
-                true => format!("{why}\nFor a Sentinel with its own login, add --sentinel-pass"),
-                false => why,
-            }
-        });
-        (source?, Some(seed), name)
-    };
-    source.warnings().iter().for_each(|it| console.warn(it));
-    if options.check {
-        return check::run(options, source, target, console).await;
-    }
-    if let Some(warning) = check::missing_users(&source, &mut target).await? {
-        console.warn(&warning);
-    }
-    if options.follow.enabled {
-        let config = options.conflicts.config(address)?;
-        let mut report = Report::new(console);
-        let check = async |demand: Demand| {
-            let checked = target.run(async |writer| writer.check_room(&demand).await);
-            checked.await.map_err(|error| error.to_string())
-        };
-        let show = |event: ImportEvent| report.handle(event.into());
-        check_room(&mut source, &config.map, config.databases, check, show).await?;
-        return follow::run(
-            options,
-            &source,
-            seed,
-            target,
-            address,
-            console,
-            has_switched,
-        )
-        .await;
-    }
-    if let Some(warning) = CutOverRecord::of(&mut target).await?.warning() {
-        console.warn(&warning);
-    }
+    let node = contact::find_target(&access, address, source::is_file(&options.source)).await?;
+    let mut config = options.conflicts.config(&node)?;
+    config.is_check = options.check;
+    config.follow = options.follow.config();
+    let mut runner = Runner::open(config, access, console).await?;
+
+    let source = Source::open(options, console).await?;
     // An import must resume through any node of the list.
     let target_name = options.target.to_string();
-    let default_state = || StateFiles::default_path(&name, &target_name);
-    let state = options.state.clone().unwrap_or_else(default_state);
-    let mut config = options.conflicts.config(address)?;
-    config.name = format!("{name} {target_name}");
-    let mut runner = Runner::prepare(config, state, source, seed, target, console).await?;
-    terminal::interruptible(STOPPED, runner.run(|_| {})).await?;
-    if is_file {
-        return Ok("The import is complete".into());
+    let default_state = || StateFiles::default_path(&source.name, &target_name);
+    let state = StateFiles(options.state.clone().unwrap_or_else(default_state));
+    let name = format!("{} {target_name}", source.name);
+    let record = CutOverRecord::of(&runner.target_ids);
+    let plan = runner.plan(source, state, name, record.warning()).await?;
+    if let Some(contents) = plan.flushed {
+        follow::confirm_flush(&contents, &record, console)?;
     }
-    Ok(format!(
-        "{SCRIPTS_NOT_COPIED}. To copy later writes to the source, run the same command with \
-         --replace before clients switch to the cluster"
-    ))
+    // Both take over SIGINT, and the first also standard input, so they must follow the question.
+    match request {
+        _ if options.check => {}
+        Some(request) => follow::run(&mut runner, request, &record, console, has_switched).await?,
+        None => terminal::interruptible(STOPPED, runner.run(|_| {})).await?,
+    }
+    Ok(runner.conclusion)
 }

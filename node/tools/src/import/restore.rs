@@ -7,12 +7,13 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, Parser};
+use shoal_slots::NodeId;
 
+use super::contact::{connect_seed, find_target};
 use super::runner::Runner;
 use super::snapshot::Snapshot;
 use super::source::Source;
 use super::state_files::StateFiles;
-use super::target::{Target, connect};
 use super::{Conflicts, STOPPED};
 use crate::archive::{self, MetricsOptions, Session, Until, standby};
 use crate::backup::apply::{Changes, Selection};
@@ -161,24 +162,32 @@ async fn restore(
     }
     let (mut steps, mut warnings, mut copy) = (Vec::new(), Vec::new(), None);
     if !options.skip_data {
-        let (source, state, target) =
-            open(address, store, &manifest, &access, &deployment, console).await?;
-        let (keys, created) = (plural(source.key_count(), "key", "keys"), &manifest.created);
-        warnings.extend_from_slice(source.warnings());
-        let config = options.conflicts.config(address)?;
-        let runner = Runner::prepare(config, state, source, None, target, console).await?;
+        let is_cluster = matches!(deployment, Deployment::Cluster(_));
+        let node = find_target(&access, address, !is_cluster).await?;
+        let config = options.conflicts.config(&node)?;
+        let mut runner = Runner::open(config, access.clone(), console).await?;
+        let id = target_id(address, &access, &deployment).await?;
+        let state = state_files(&manifest, &id, &runner.target_ids);
+        console.progress("Verifying the backup".into());
+        let files = manifest.shard_files(store)?;
+        let snapshot = tokio::task::spawn_blocking(|| Snapshot::of_shards(files)).await;
+        let snapshot = snapshot.map_err(|error| error.to_string())??;
+        let keys = plural(snapshot.key_count(), "key", "keys");
+        warnings.extend_from_slice(&snapshot.warnings);
+        let source = Source::of_files(manifest.id(), snapshot);
+        let plan = runner.plan(source, state, String::new(), None).await?;
         let target = match deployment {
             Deployment::Cluster(_) => "cluster",
             Deployment::Standalone(..) => "server",
         };
-        let created = created.escape_debug();
+        let created = manifest.created.escape_debug();
         let text =
             format!("Copy {keys} and the functions from the backup of {created} to the {target}");
         steps.push(PlanStep::new("restore", text));
         warnings.extend(manifest.disputed.then(|| DISPUTED.into()));
         let warning = format!("Keys that are in the {target} and in the backup are overwritten");
         warnings.extend(options.conflicts.replace.then_some(warning));
-        if runner.keeps_existing && !options.conflicts.keep {
+        if plan.keeps_existing && !options.conflicts.keep {
             let text = "Existing keys are kept, as in the interrupted run. To overwrite them, add \
                         --replace";
             warnings.push(text.into());
@@ -205,56 +214,33 @@ async fn restore(
     Ok("The backup is restored".into())
 }
 
-/// Verifies the backup's data. Returns it with the path of the state file, and the target.
-async fn open(
+/// Returns the node ID or the run ID of the server at `address`.
+async fn target_id(
     address: &Address,
-    store: &Store,
-    manifest: &Manifest,
     access: &Access,
     deployment: &Deployment,
-    console: &Console,
-) -> Result<(Source, PathBuf, Target), String> {
-    // The saved progress must apply neither to another backup in the same directory, nor to another
-    // cluster at the same address.
-    let (target, id) = match deployment {
-        Deployment::Cluster(_) => {
-            let target = Target::open(access.clone(), address.clone()).await?;
-            let id = connect(access, address)
-                .await?
-                .query(&["CLUSTER", "MYID"])
-                .await;
-            (
-                target,
-                id.map_err(|failure| format!("{address}: {failure}"))?,
-            )
-        }
-        Deployment::Standalone(_, info) => (
-            Target::open_for(access.clone(), address.clone(), true).await?,
-            info.get("run_id").unwrap_or_default().to_owned(),
-        ),
-    };
-    console.progress("Verifying the backup".into());
-    let files = manifest.shard_files(store)?;
-    let snapshot = tokio::task::spawn_blocking(|| Snapshot::of_shards(files)).await;
-    let source = Source::of_files(Box::new(snapshot.map_err(|error| error.to_string())??));
-    // An interrupted run may have used another member.
-    let state_of = |id: &str| StateFiles::default_path(&manifest.id(), id);
-    let members = target
-        .writer()
-        .member_ids()
-        .map(|member| state_of(member.as_str()));
-    let states = Vec::from_iter(std::iter::once(state_of(&id)).chain(members));
-    let state = states
-        .iter()
-        .find(|state| state.exists())
-        .unwrap_or(&states[0])
-        .clone();
-    Ok((source, state, target))
+) -> Result<String, String> {
+    if let Deployment::Standalone(_, info) = deployment {
+        return Ok(info.get("run_id").unwrap_or_default().to_owned());
+    }
+    let (mut client, _) = connect_seed(access, address).await?;
+    let id = client.query(&["CLUSTER", "MYID"]).await;
+    id.map_err(|failure| format!("{address}: {failure}"))
+}
+
+/// Returns the state files for the server `id`, or those of an interrupted run through another of the
+/// `members`. The saved progress must apply neither to another backup in the same directory, nor to
+/// another cluster at the same address.
+fn state_files(manifest: &Manifest, id: &str, members: &[NodeId]) -> StateFiles {
+    let path_of = |id| StateFiles::default_path(&manifest.id(), id);
+    let ids = std::iter::once(id).chain(members.iter().map(NodeId::as_str));
+    let existing = ids.map(path_of).find(|path| path.exists());
+    StateFiles(existing.unwrap_or_else(|| path_of(id)))
 }
 
 /// Runs the import, and reports its progress in JSON.
-async fn run(mut runner: Runner, console: &Console) -> Result<(), String> {
-    runner.run(|report| report.show_json(console)).await?;
+async fn run(mut runner: Runner<'_>, console: &Console) -> Result<(), String> {
+    runner.run(|report| report.show_json()).await?;
     console.flush_progress();
     Ok(())
 }

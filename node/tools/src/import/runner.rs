@@ -1,96 +1,149 @@
 //! Drives the import of `shoal-archive`, and answers its questions.
 
 use std::io::{BufRead, IsTerminal, stdin};
-use std::path::PathBuf;
 use std::rc::Rc;
 
 use clap::ValueEnum;
-use shoal_archive::import::{ImportConfig, ImportEvent, Input, SENTINEL_ADVICE};
+use shoal_archive::import::{Answer, ImportConfig, ImportEvent, Start};
 use shoal_archive::{Event, Task};
+use shoal_slots::NodeId;
 use tokio::task::yield_now;
 
 use super::Databases;
 use super::report::Report;
-use super::source::{Seed, Source};
+use super::source::Source;
 use super::state_files::StateFiles;
-use super::target::Target;
 use crate::archive::Driver;
 use crate::console::Console;
+use crate::remote::Access;
 use crate::remote::sentinels::Sentinels;
 use crate::terminal::print;
 
-pub(super) struct Runner {
+pub(super) struct Runner<'a> {
     driver: Driver,
-    sentinels: Option<Box<Sentinels>>,
-    report: Report,
-    /// Whether the plan keeps existing keys, even if they differ from the source.
-    pub(super) keeps_existing: bool,
+    report: Report<'a>,
+    /// The IDs of the target's nodes.
+    pub(super) target_ids: Vec<NodeId>,
+    pub(super) sentinels: Option<Sentinels>,
+    /// The event that is being handled, which a canceled call of [`Self::next`] leaves behind.
+    unhandled: Option<Event>,
+    /// The closing message, once the task has succeeded.
+    pub(super) conclusion: String,
 }
 
-impl Runner {
-    /// Checks that `source` can be copied to `target`, and reads the state file. Changes nothing.
-    /// A live source needs its `seed`.
-    pub(super) async fn prepare(
-        mut config: ImportConfig,
-        state: PathBuf,
-        source: Source,
-        seed: Option<Seed>,
-        target: Target,
-        console: &Console,
+/// The fields of [`ImportEvent::Planned`].
+#[derive(Default)]
+pub(super) struct Plan {
+    pub(super) keeps_existing: bool,
+    pub(super) flushed: Option<String>,
+}
+
+impl<'a> Runner<'a> {
+    /// Starts an import, and runs it until it has opened the target.
+    pub(super) async fn open(
+        config: ImportConfig,
+        access: Access,
+        console: &'a Console,
     ) -> Result<Self, String> {
-        let source_access = source.servers().map(|(_, access)| access.clone());
-        let (input, sentinels) = match (source.into_files(), seed) {
-            (Some(files), _) => (Input::Files(files), None),
-            (None, Some(Seed::Node(address))) => (Input::Node(address.into()), None),
-            (None, Some(Seed::Sentinels(sentinels))) => (Input::Sentinels, Some(sentinels)),
-            (None, None) => return Err("The source has no address".into()),
-        };
         let random = getrandom::u64().map_err(|error| error.to_string())?;
-        config.adopt_target(target.writer());
-        let task = Task::import(config, input, Rc::new(StateFiles(state)), random);
         let mut runner = Self {
-            driver: Driver::new(task, target.access().clone()),
-            sentinels,
+            driver: Driver::new(Task::import(config, random), access),
             report: Report::new(console),
-            keeps_existing: false,
+            target_ids: Vec::new(),
+            sentinels: None,
+            unhandled: None,
+            conclusion: String::new(),
         };
-        drop(target);
-        runner.driver.source_access = source_access.unwrap_or_default();
-        runner.run(|_| {}).await.map(|()| runner)
+        while let Some(event) = runner.next().await? {
+            if let Event::Import(ImportEvent::SourceNeeded { target_ids }) = event {
+                runner.target_ids = target_ids;
+                break;
+            }
+        }
+        Ok(runner)
     }
 
-    /// Runs the task until its plan or its end, and calls `show` after each event.
-    pub(super) async fn run(&mut self, mut show: impl FnMut(&Report)) -> Result<(), String> {
-        while let Some(event) = self
-            .driver
-            .next()
-            .await
-            .map_err(|error| error.to_string())?
-        {
-            match (event, &mut self.sentinels) {
-                (Event::Import(ImportEvent::Planned { keeps_existing }), _) => {
-                    self.keeps_existing = keeps_existing;
-                    break;
-                }
-                (Event::Import(ImportEvent::ModeNeeded(question)), _) => {
-                    self.driver
-                        .task
-                        .choose_database_mode(ask(&question)?.into());
-                }
-                (Event::Import(ImportEvent::PrimaryNeeded), Some(sentinels)) => {
-                    let primary = sentinels.confirmed_primary().await;
-                    let primary = primary.map_err(|why| format!("{why}. {SENTINEL_ADVICE}"))?;
-                    self.driver.task.relocate(primary.into());
-                }
-                (event @ Event::Import(ImportEvent::Advanced(_)), _) => {
-                    self.report.handle(event);
-                    yield_now().await;
-                }
-                (event, _) => self.report.handle(event),
+    /// Checks that `source` can be copied, and reads the `state`. Changes nothing, and completes an
+    /// import that only checks. `name` and `earlier_cut_over` are the fields of [`Start`].
+    pub(super) async fn plan(
+        &mut self,
+        source: Source,
+        state: StateFiles,
+        name: String,
+        earlier_cut_over: Option<String>,
+    ) -> Result<Plan, String> {
+        let mut start = Start::new(source.input, Rc::new(state));
+        start.name = name;
+        start.earlier_cut_over = earlier_cut_over;
+        self.driver.source_access = source.access;
+        self.sentinels = source.sentinels;
+        self.driver.task.answer(Answer::Source(start));
+        while let Some(event) = self.next().await? {
+            if let Event::Import(ImportEvent::Planned {
+                keeps_existing,
+                flushed,
+            }) = event
+            {
+                return Ok(Plan {
+                    keeps_existing,
+                    flushed,
+                });
             }
+        }
+        Ok(Plan::default())
+    }
+
+    /// Runs the task to its end, and calls `show` after each event.
+    pub(super) async fn run(&mut self, mut show: impl FnMut(&Report<'_>)) -> Result<(), String> {
+        while self.next().await?.is_some() {
             show(&self.report);
         }
         Ok(())
+    }
+
+    pub(super) const fn task(&mut self) -> &mut Task {
+        &mut self.driver.task
+    }
+
+    /// Runs the task until its next event, which it answers or shows. Returns `None` at the end.
+    /// This method is cancel safe.
+    pub(super) async fn next(&mut self) -> Result<Option<Event>, String> {
+        if self.unhandled.is_none() {
+            self.unhandled = self
+                .driver
+                .next()
+                .await
+                .map_err(|error| error.to_string())?;
+        }
+        let answer = match (&self.unhandled, &mut self.sentinels) {
+            (Some(Event::Import(ImportEvent::ModeNeeded(question))), _) => {
+                Some(Answer::Mode(ask(question)?.into()))
+            }
+            (Some(Event::Import(ImportEvent::PrimaryNeeded)), Some(sentinels)) => Some(
+                Answer::Primary(sentinels.confirmed_primary().await.map(Into::into)),
+            ),
+            (Some(Event::Import(ImportEvent::NewestPrimaryNeeded)), Some(sentinels)) => {
+                Some(Answer::NewestPrimary {
+                    primary: sentinels.newest_primary().await.map(Into::into),
+                    missing_majority: sentinels.missing_majority(),
+                })
+            }
+            (Some(Event::Import(ImportEvent::Advanced(_))), _) => {
+                yield_now().await;
+                None
+            }
+            _ => None,
+        };
+        let event = self.unhandled.take();
+        match (answer, &event) {
+            (Some(answer), _) => self.driver.task.answer(answer),
+            (_, Some(Event::Import(ImportEvent::Concluded(text)))) => {
+                self.conclusion = text.clone()
+            }
+            (_, Some(event)) => self.report.handle(event),
+            (_, None) => {}
+        }
+        Ok(event)
     }
 }
 

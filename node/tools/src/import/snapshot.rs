@@ -37,7 +37,7 @@ pub(super) struct Snapshot {
     demand: Demand,
     functions: Vec<Bytes>,
     /// A message for each module type whose auxiliary data is not copied.
-    warnings: Vec<String>,
+    pub(super) warnings: Vec<String>,
     /// The stamps of the files, which detect a replaced file when an import resumes.
     stamp: String,
     items: Items,
@@ -50,14 +50,14 @@ pub(super) struct Snapshot {
 
 /// Reads the files of a backup as a restore does, and returns the number of keys.
 pub(crate) fn count_keys(files: Vec<(CheckedFile, SlotSet)>) -> Result<u64, String> {
-    Ok(Snapshot::of_shards(files)?
-        .databases
-        .iter()
-        .map(|it| it.1)
-        .sum())
+    Ok(Snapshot::of_shards(files)?.key_count())
 }
 
 impl Snapshot {
+    pub(super) fn key_count(&self) -> u64 {
+        self.databases.iter().map(|(_, keys)| keys).sum()
+    }
+
     pub(super) fn of_file(path: &Path) -> Result<Self, String> {
         Self::open(vec![(Input::Path(path.to_owned()), SlotSet::full())])
     }
@@ -164,10 +164,6 @@ impl Files for Snapshot {
 
     fn functions(&self) -> Vec<Bytes> {
         self.functions.clone()
-    }
-
-    fn warnings(&self) -> &[String] {
-        &self.warnings
     }
 
     fn rewind(&mut self) -> Result<(), String> {

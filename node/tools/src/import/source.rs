@@ -1,62 +1,102 @@
 //! Opens the source of an import.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 
-use shoal_archive::import::{Network, SENTINEL_ADVICE, Servers};
+use shoal_archive::import::{Input, SENTINEL_ADVICE};
 use shoal_platform::clock::unix_micros;
-use shoal_slots::{SlotMap, SlotSet};
 
+use super::Options;
+use super::contact::connect_seed;
 use super::snapshot::Snapshot;
-use super::target::connect;
-use crate::remote::sentinels::Sentinels;
-use crate::remote::{Access, Address, Client, Endpoint};
+use crate::console::Console;
+use crate::remote::sentinels::{Lookup, Sentinels};
+use crate::remote::{Access, Endpoint, Endpoints};
 
-pub(super) type Source = shoal_archive::import::Source<Access>;
-
-/// The way to find the current primaries of a live source.
-pub(super) enum Seed {
-    /// A standalone server, or any node of a cluster.
-    Node(Address),
-    Sentinels(Box<Sentinels>),
+/// The source of an import.
+pub(super) struct Source {
+    /// The source's part of the name of the state file.
+    pub(super) name: String,
+    pub(super) input: Input,
+    /// The login for a live source.
+    pub(super) access: Access,
+    pub(super) sentinels: Option<Sentinels>,
 }
 
-impl Seed {
-    /// Finds the primaries and their databases.
-    pub(super) async fn open(&mut self, access: Access) -> Result<Source, String> {
-        let servers = match self {
-            Self::Node(address) => Servers::open(&access, &address.clone().into()).await?,
-            Self::Sentinels(sentinels) => {
-                let servers = open_primary(sentinels, &access).await;
-                servers.map_err(|why| format!("{why}. {SENTINEL_ADVICE}"))?
-            }
+impl Source {
+    /// Validates the file, or contacts the server, that `options` name.
+    pub(super) async fn open(options: &Options, console: &Console) -> Result<Self, String> {
+        let text = &options.source;
+        if !is_file(text) {
+            return Self::of_server(options, console).await;
+        }
+        let snapshot = open_file(text.as_ref())?;
+        snapshot.warnings.iter().for_each(|text| console.warn(text));
+        // Canonicalize the path, so that the state file gets the same name from any directory.
+        let path = std::fs::canonicalize(text);
+        let name = path.map_or(text.clone(), |path| path.display().to_string());
+        Ok(Self::of_files(name, snapshot))
+    }
+
+    pub(super) fn of_files(name: String, snapshot: Snapshot) -> Self {
+        Self {
+            name,
+            input: Input::Files(Box::new(snapshot)),
+            access: Access::default(),
+            sentinels: None,
+        }
+    }
+
+    async fn of_server(options: &Options, console: &Console) -> Result<Self, String> {
+        let text = &options.source;
+        let prepare = |source: &Endpoint| {
+            (options.source_login).prepare(source, &options.login, options.target.first())
         };
-        Source::of_servers(access, servers).await
-    }
-}
-
-impl Network for Access {
-    type Link = Client;
-
-    async fn connect(&self, address: &shoal_slots::Address) -> Result<Client, String> {
-        connect(self, &address.into()).await
-    }
-
-    fn now_ms(&self) -> i64 {
-        now_ms()
+        let endpoints: Endpoints = text.parse()?;
+        let access = prepare(endpoints.first())?;
+        let endpoint = endpoints.choose_endpoint(&access).await;
+        // A URL can contain a password, which must not become part of a file name.
+        let name = match text.contains("://") {
+            true => endpoint.address.to_string(),
+            false => text.clone(),
+        };
+        let lookup = Lookup {
+            options: &options.sentinel,
+            source: endpoint,
+            access: &access,
+            prepare: &prepare,
+        };
+        let sentinels = match options.follow.enabled {
+            true => lookup.any(|text| console.warn(text)).await?,
+            false => lookup.named().await?,
+        };
+        if let Some(mut sentinels) = sentinels {
+            let contact =
+                async { connect_seed(&access, &sentinels.confirmed_primary().await?).await };
+            (contact.await).map_err(|why| format!("{why}. {SENTINEL_ADVICE}"))?;
+            return Ok(Self {
+                name: format!("{name}/{}", sentinels.name),
+                input: Input::Sentinels,
+                access,
+                sentinels: Some(sentinels),
+            });
+        }
+        if let Err(why) = connect_seed(&access, &endpoint.address).await {
+            return Err(match why.contains("NOAUTH") || why.contains("WRONGPASS") {
+                true => format!("{why}\nFor a Sentinel with its own login, add --sentinel-pass"),
+                false => why,
+            });
+        }
+        Ok(Self {
+            name,
+            input: Input::Node(endpoint.address.clone().into()),
+            access,
+            sentinels: None,
+        })
     }
 }
 
 pub(super) fn now_ms() -> i64 {
     i64::try_from(unix_micros() / 1000).unwrap_or(i64::MAX)
-}
-
-/// Connects to the primary that `sentinels` confirm.
-pub(super) async fn open_primary(
-    sentinels: &mut Sentinels,
-    access: &Access,
-) -> Result<Servers, String> {
-    Servers::open_primary(access, &sentinels.confirmed_primary().await?.into()).await
 }
 
 /// Returns `true` if `text` looks like a path, and not like the address of a server.
@@ -67,7 +107,7 @@ pub(super) fn is_file(text: &str) -> bool {
     (Path::new(text).exists() && !is_address) || (is_path && !text.contains("://"))
 }
 
-pub(super) fn open_file(path: &Path) -> Result<Source, String> {
+fn open_file(path: &Path) -> Result<Snapshot, String> {
     if path.is_dir() {
         return Err(format!(
             "{} is a directory. Specify an RDB file, or load a backup with 'shoal restore'. To \
@@ -75,19 +115,5 @@ pub(super) fn open_file(path: &Path) -> Result<Source, String> {
             path.display()
         ));
     }
-    Ok(Source::of_files(Box::new(Snapshot::of_file(path)?)))
-}
-
-/// Returns the slots that `primary` serves in `map`.
-pub(super) fn slots_of(map: &SlotMap, primary: &Address) -> SlotSet {
-    let ranges = map.ranges();
-    let served = ranges.filter(|(_, owner)| Address::from(*owner) == *primary);
-    served.map(|(range, _)| range).collect()
-}
-
-/// Returns all primaries and replicas in `map`.
-pub(super) fn members(map: &SlotMap) -> Vec<Address> {
-    let replicas = map.ranges().flat_map(|it| map.replicas(*it.0.start()));
-    let members = BTreeSet::from_iter(map.primaries().chain(replicas));
-    members.into_iter().map(Address::from).collect()
+    Snapshot::of_file(path)
 }

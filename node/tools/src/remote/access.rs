@@ -135,7 +135,6 @@ impl SourceLogin {
             other_passwords: Vec::new(),
             node_logins: Vec::new(),
             certificates: tls.then(|| certificates.load_certificates()).transpose()?,
-            setup: None,
             is_source: true,
         })
     }
@@ -165,21 +164,11 @@ pub(crate) struct Access {
     pub(super) node_logins: Vec<NodeLogin>,
     certificates: Option<Arc<Certificates>>,
     pub(super) advice: Advice,
-    /// A command that is sent on each new connection. An error reply to it is ignored.
-    pub(super) setup: Option<&'static [&'static str]>,
     /// Whether the server is the source of an import, which needs no `CLIENT CAPA cluster`.
     pub(super) is_source: bool,
 }
 
 impl Access {
-    /// Returns a copy whose connections start by sending `command`.
-    pub(crate) fn with_setup(&self, command: &'static [&'static str]) -> Self {
-        Self {
-            setup: Some(command),
-            ..self.clone()
-        }
-    }
-
     /// Adds a password to try on a node that refuses the earlier ones.
     pub(crate) fn with_other_password(mut self, password: Option<String>) -> Self {
         let is_new = |new: &String| self.passwords().all(|known| known != new);
@@ -271,7 +260,6 @@ impl Login {
             password: password.map(Into::into).or_else(|| environment(PASSWORD)),
             other_passwords: Vec::new(),
             certificates: tls.then(|| self.load_certificates()).transpose()?,
-            setup: None,
             is_source: false,
         })
     }

@@ -4,7 +4,7 @@ use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use bytes::{Buf, BytesMut};
+use bytes::BytesMut;
 use shoal_acl::{HandshakeStep, NodeHandshake, NodeLogin};
 use shoal_archive::{Link, LinkError};
 use shoal_observer::Info;
@@ -100,11 +100,6 @@ impl Client {
         let mut client = Self::connect_without_setup(access, address).await?;
         if !access.is_source {
             client.reveal_cluster().await?;
-        }
-        if let Some(setup) = access.setup
-            && let Err(failure @ Failure::Unreachable(_)) = client.query(setup).await
-        {
-            return Err(failure);
         }
         Ok(client)
     }
@@ -305,44 +300,6 @@ impl Client {
         Ok(frames)
     }
 
-    /// Consumes the header of the next reply, and returns its length, if the reply has the RESP
-    /// type `marker` and is not null.
-    pub(crate) async fn read_header(&mut self, marker: u8) -> Result<Option<usize>, Failure> {
-        while !self.input.contains(&b'\n') && self.input.len() < CHUNK_LEN {
-            self.fill().await?;
-        }
-        let line = self
-            .input
-            .split_inclusive(|it| *it == b'\n')
-            .next()
-            .unwrap_or_default();
-        let digits = line.strip_prefix(&[marker]).unwrap_or_default();
-        let len = String::from_utf8_lossy(digits).trim_end().parse().ok();
-        let consumed = len.map_or(0, |_| line.len());
-        self.input.advance(consumed);
-        Ok(len)
-    }
-
-    /// Passes a bulk string of `len` bytes, whose header has been read, to `write` in parts.
-    pub(crate) async fn read_bulk(
-        &mut self,
-        mut len: usize,
-        mut write: impl FnMut(&[u8]),
-    ) -> Result<(), Failure> {
-        loop {
-            let part = len.min(self.input.len());
-            write(&self.input[..part]);
-            self.input.advance(part);
-            len -= part;
-            if len == 0 && self.input.len() >= 2 {
-                self.input.advance(2);
-                return Ok(());
-            }
-            self.input.reserve(CHUNK_LEN);
-            self.fill().await?;
-        }
-    }
-
     async fn fill(&mut self) -> Result<(), Failure> {
         match timeout(CHUNK_TIMEOUT, self.stream.read_buf(&mut self.input)).await?? {
             0 => Err(Failure::Unreachable(
@@ -359,10 +316,6 @@ impl Client {
 }
 
 impl Link for Client {
-    async fn exchange(&mut self, request: &[u8], count: usize) -> Result<Vec<Frame>, LinkError> {
-        Ok(Self::exchange(self, request, count).await?)
-    }
-
     async fn request(&mut self, args: &[&str]) -> Result<Frame, LinkError> {
         Ok(self.query_frame(args).await?)
     }

@@ -10,14 +10,12 @@ use super::entry::{Entry, idempotent_id_expiry, read_payload, time_to_live};
 use super::event::ImportEvent;
 use super::info::free_memory;
 use super::large_compare::LargeComparison;
-use super::network::Network;
 use super::plan::Existing;
 use super::report::{CopyErrors, plural, speed};
 use super::samples::Samples;
 use super::scan::Budget;
 use super::source::Source;
 use super::{Import, PassStats, modules};
-use crate::io::Io;
 use crate::piece::Piece;
 use crate::writer::Command;
 
@@ -34,7 +32,7 @@ impl Import {
     /// `None` if the target may have lost writes meanwhile.
     pub(super) async fn converge(
         &mut self,
-        source: &mut Source<Io>,
+        source: &mut Source,
     ) -> Result<Option<PassStats>, String> {
         self.rewind(source).await?;
         let mut stats = PassStats::default();
@@ -59,7 +57,7 @@ impl Import {
     async fn has_all(&mut self, samples: &Samples) -> Result<bool, String> {
         let (commands, times): (Vec<_>, Vec<_>) = samples.queries().unzip();
         let replies = self.write(async |it| it.query(&commands).await).await?;
-        let soon = self.io.now_ms() + TTL_SLACK_MS;
+        let soon = self.io.unix().0 + TTL_SLACK_MS;
         let mut found = replies.iter().zip(times);
         Ok(found.all(|(reply, lasts_until)| reply.as_integer() >= Some(-1) || lasts_until <= soon))
     }
@@ -99,7 +97,7 @@ impl Import {
         failures
     }
 
-    async fn compare(&mut self, source: &mut Source<Io>) -> Result<PassStats, String> {
+    async fn compare(&mut self, source: &mut Source) -> Result<PassStats, String> {
         let io = self.io.clone();
         let began = io.now();
         let mut stats = PassStats::default();
@@ -151,15 +149,8 @@ impl Import {
     /// Returns a limit on the reply size of a pipeline that is safe for every primary, based on the
     /// primary with the least free memory.
     async fn budget(&mut self) -> Result<Budget, String> {
-        let infos = self
-            .writer
-            .infos("memory")
-            .await
-            .map_err(|error| error.to_string())?;
-        let free = infos
-            .iter()
-            .filter_map(|(_, info)| free_memory(&info.into()))
-            .min();
+        let infos = self.target.info("memory").await?;
+        let free = infos.iter().filter_map(|(_, info)| free_memory(info)).min();
         Ok(Budget { free })
     }
 
@@ -188,14 +179,14 @@ impl Import {
             let count = budget.fitting(sizes.iter().copied());
             sizes.drain(..count);
             let pipeline = entries.split_off(..count).unwrap_or_default();
-            let asked = self.io.now_ms();
+            let asked = self.io.unix().0;
             let replies = self.query(pipeline, ttl_then_dump).await?;
             for (entry, reply) in pipeline.iter().zip(replies.chunks(2)) {
                 match target_has_entry(
                     entry,
                     reply,
                     asked,
-                    self.io.now_ms(),
+                    self.io.unix().0,
                     &self.config.extensions,
                 ) {
                     true => samples.add(&self.placed(entry)?),

@@ -1,15 +1,15 @@
 //! The settings of an import.
 
 use core::fmt;
-use std::collections::BTreeSet;
+use core::time::Duration;
 
 use shoal_keyspace::Extensions;
-use shoal_slots::{Address, NodeId};
+use shoal_slots::Address;
 
 use super::database_mode::DatabaseMode;
 use super::source::Files;
 use crate::database_map::DatabaseMap;
-use crate::writer::{WriteConfig, Writer};
+use crate::writer::WriteConfig;
 
 /// The settings of [`Task::import`](crate::Task::import).
 #[derive(Clone, Debug)]
@@ -17,8 +17,6 @@ use crate::writer::{WriteConfig, Writer};
 pub struct ImportConfig {
     /// The target, and the way to write to it.
     pub target: WriteConfig,
-    /// A line that names the source and the target. A list of copied keys applies only to its name.
-    pub name: String,
     /// Default: the mode of the state file, or else [`DatabaseMode::Same`] if the data fits.
     pub databases: Option<DatabaseMode>,
     /// The databases that receive the keys.
@@ -29,8 +27,10 @@ pub struct ImportConfig {
     pub keep: bool,
     /// The extensions with which the values of modules are compared.
     pub extensions: Extensions,
-    /// The nodes of the target that the import knows before its first connection, and their IDs.
-    pub(super) members: (Vec<Address>, BTreeSet<NodeId>),
+    /// Whether to list what would not be copied, and change nothing.
+    pub is_check: bool,
+    /// Present if the import replicates the source until a cut-over.
+    pub follow: Option<FollowConfig>,
 }
 
 impl ImportConfig {
@@ -41,21 +41,29 @@ impl ImportConfig {
         target.relative_ttls = true;
         Self {
             target,
-            name: String::new(),
             databases: None,
             map: DatabaseMap::default(),
             replace: false,
             keep: false,
             extensions: Extensions::default(),
-            members: Default::default(),
+            is_check: false,
+            follow: None,
         }
     }
+}
 
-    /// Writes to the target that `writer` has reached, through any of its nodes.
-    pub fn adopt_target(&mut self, writer: &Writer) {
-        self.target.node = writer.node().clone();
-        self.members = (writer.members().into(), writer.member_ids().collect());
-    }
+/// The settings of an import that replicates its source.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct FollowConfig {
+    /// Whether to cut over without [`Answer::CutOver`](super::Answer::CutOver).
+    pub auto_cut_over: bool,
+    /// The time without writes to the source that the cut-over waits for.
+    pub quiet_period: Duration,
+    /// Whether to fail and keep the copy if the source loses its data.
+    pub keep_copy: bool,
+    /// Whether the target may have data, which is then deleted.
+    pub flush: bool,
 }
 
 /// The place from which an import reads.
@@ -63,7 +71,7 @@ impl ImportConfig {
 pub enum Input {
     /// A standalone server, or any node of a cluster.
     Node(Address),
-    /// The primary of Sentinels, which the driver names before each pass.
+    /// The primary of Sentinels, which the driver names on request.
     Sentinels,
     /// RDB files.
     Files(Box<dyn Files>),

@@ -11,7 +11,6 @@ use super::database_mode::DatabaseMode;
 use super::entry::{Entry, explain_rejection};
 use super::event::ImportEvent;
 use super::names::MergedNames;
-use super::network::Network;
 use super::plan::{Existing, check_fit};
 use super::progress::Progress;
 use super::report::{plural, speed};
@@ -24,11 +23,7 @@ use crate::writer::{Command, Conflict, Outcome};
 
 /// Reads the next batch, and reports that `done` keys precede it. Reading a file blocks the driver,
 /// so the task yields before that to send its commands, and afterward to learn the time.
-pub(super) async fn read(
-    io: &Io,
-    source: &mut Source<Io>,
-    done: u64,
-) -> Result<Option<Batch>, String> {
+pub(super) async fn read(io: &Io, source: &mut Source, done: u64) -> Result<Option<Batch>, String> {
     let yield_now = || {
         io.emit(ImportEvent::Advanced(done).into());
         suspend()
@@ -65,7 +60,7 @@ pub(super) async fn join<A, B>(
 
 impl Import {
     /// Copies all keys to the target, resuming from the position in the state file if there is one.
-    pub(super) async fn copy(&mut self, source: &mut Source<Io>) -> Result<(), String> {
+    pub(super) async fn copy(&mut self, source: &mut Source) -> Result<(), String> {
         self.begin_pass("copying", source)?;
         match self.journal.position.clone() {
             Some(position) if source.seek(&position) => {
@@ -121,7 +116,7 @@ impl Import {
     pub(super) fn begin_pass(
         &mut self,
         stage: &'static str,
-        source: &Source<Io>,
+        source: &Source,
     ) -> Result<(), String> {
         source.check_databases_known(self.databases)?;
         let databases = source.databases();
@@ -137,7 +132,7 @@ impl Import {
 
     pub(super) fn record_names(&mut self, entries: &[Entry]) {
         if let Some(names) = &mut self.names {
-            names.record(entries, self.io.now_ms());
+            names.record(entries, self.io.unix().0);
         }
     }
 
@@ -238,10 +233,7 @@ impl Import {
     }
 
     /// Copies the function libraries. Returns a description of each one that could not be copied.
-    pub(super) async fn copy_functions(
-        &mut self,
-        source: &Source<Io>,
-    ) -> Result<Vec<String>, String> {
+    pub(super) async fn copy_functions(&mut self, source: &Source) -> Result<Vec<String>, String> {
         let libraries = match source.functions().await {
             Ok(libraries) => libraries,
             Err(error) => return Ok(vec![format!("all function libraries: {error}")]),

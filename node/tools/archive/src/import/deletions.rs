@@ -37,7 +37,7 @@ impl Import {
     }
 
     /// Fails if `source` had lost the originals of listed keys when it was opened or rewound.
-    pub(super) fn check_origin(&self, source: &Source<Io>) -> Result<(), String> {
+    pub(super) fn check_origin(&self, source: &Source) -> Result<(), String> {
         let (Some((servers, _)), Some(list)) = (source.servers(), &self.copies) else {
             return Ok(());
         };
@@ -54,7 +54,7 @@ impl Import {
 
     /// Deletes the listed keys that the source no longer has, if existing keys may be overwritten.
     /// Returns `false` if the target may have lost the deletions. The keys then stay listed.
-    pub(super) async fn remove_deleted(&mut self, source: &Source<Io>) -> Result<bool, String> {
+    pub(super) async fn remove_deleted(&mut self, source: &Source) -> Result<bool, String> {
         let (Some((servers, io)), Some(list), Existing::Replace) =
             (source.servers(), &self.copies, self.existing)
         else {
@@ -154,7 +154,7 @@ impl Lookup<'_> {
 
 /// Connects to `node`. Fails if it has lost its data since `servers` was opened.
 async fn reconnect(io: &Io, servers: &Servers, node: &Address) -> Result<Connection, String> {
-    let mut link = Connection::open_source(io, node);
+    let mut link = Connection::open(io, node);
     let now = link.request(&["INFO"]).await;
     let now = Info::from(&now.map_err(|failure| format!("{node}: {failure}"))?);
     let nodes = servers.nodes().iter();

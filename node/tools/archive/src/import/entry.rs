@@ -7,11 +7,11 @@ use super::modules;
 pub(super) use crate::writer::Entry;
 
 /// The reason why a server other than Shoal or Redis 8.8 rejects an [`ExtendedStream`].
-pub const EXTENDED_STREAM_UNSUPPORTED: &str =
+pub(super) const EXTENDED_STREAM_UNSUPPORTED: &str =
     "a stream with IDMP, XCFGSET or XNACK state needs Redis 8.8 or Shoal";
 
 /// Converts a `PTTL` reply to a Unix time in milliseconds, or `None` if there is no TTL.
-pub fn expires_in(millis: i64, now: i64) -> Option<i64> {
+pub(super) fn expires_in(millis: i64, now: i64) -> Option<i64> {
     (millis >= 0).then(|| now.saturating_add(millis))
 }
 
@@ -25,13 +25,13 @@ pub(super) fn time_to_live(entry: &Entry, now: i64) -> Option<i64> {
 
 /// Returns whether `payload` has an encoding that can hold an [`ExtendedStream`]. After
 /// [`write_payload`], only a stream that needs such an encoding has one.
-pub fn is_extended_stream(payload: &[u8]) -> bool {
+pub(super) fn is_extended_stream(payload: &[u8]) -> bool {
     let value_type = payload.first().and_then(|id| ValueType::from_id(*id));
     matches!(value_type, Some(ValueType::Stream4 | ValueType::Stream5))
 }
 
 /// Returns the target's `error` for a `RESTORE` of `payload`, with the likely cause if it has one.
-pub fn explain_rejection(payload: &[u8], error: &str) -> String {
+pub(super) fn explain_rejection(payload: &[u8], error: &str) -> String {
     match modules::type_in(payload) {
         Some(name) if !error.contains(name.as_str()) => {
             format!("{error} (the value has the module type {name})")
@@ -46,7 +46,7 @@ pub fn explain_rejection(payload: &[u8], error: &str) -> String {
 
 /// Decodes a payload. Unlike [`dump::read`], accepts a module value, and keeps the state of an
 /// [`ExtendedStream`].
-pub fn read_payload(payload: &[u8]) -> Result<Value, DumpError> {
+pub(super) fn read_payload(payload: &[u8]) -> Result<Value, DumpError> {
     if !is_extended_stream(payload) && !modules::is_in(payload) {
         return dump::read(payload, &Limits::default());
     }

@@ -13,7 +13,7 @@ pub(super) fn evicted_keys(info: &Info) -> u64 {
 }
 
 /// Returns the bytes left below `maxmemory`, or `None` if there is no limit.
-pub fn free_memory(info: &Info) -> Option<u64> {
+pub(super) fn free_memory(info: &Info) -> Option<u64> {
     match info.memory_limit() {
         None => Some(ASSUMED_FREE_MEMORY),
         Some(0) => None,
@@ -27,7 +27,7 @@ pub fn free_memory(info: &Info) -> Option<u64> {
 }
 
 /// Returns whether the server is older than Redis 7, which introduced functions.
-pub fn predates_functions(info: &Info) -> bool {
+pub(super) fn predates_functions(info: &Info) -> bool {
     let version = info.get("redis_version").unwrap_or_default();
     let major = version.split('.').next().unwrap_or_default();
     major.parse::<u32>().is_ok_and(|major| major < 7)

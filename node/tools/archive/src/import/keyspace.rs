@@ -11,6 +11,7 @@ use shoal_observer::Info;
 use shoal_resp::Frame;
 
 use super::scan::parse_scan_reply;
+use crate::connection::Connection;
 use crate::link::{Link, LinkError, encode};
 
 /// The maximum number of databases that are searched. `INFO` can name higher ones.
@@ -22,9 +23,9 @@ const NO_DATABASE: &str = "2147483647";
 
 /// The databases of one server that have keys.
 #[derive(Debug)]
-pub struct Keyspace {
+pub(crate) struct Keyspace {
     /// The number of keys by database index.
-    pub counts: BTreeMap<u32, u64>,
+    pub(crate) counts: BTreeMap<u32, u64>,
     /// The reason why databases other than 0 may be missing from `counts`.
     pub(crate) gap: Option<String>,
 }
@@ -32,8 +33,8 @@ pub struct Keyspace {
 impl Keyspace {
     /// Searches every database that `link` can select. `reported` is the result of
     /// [`reported_databases`].
-    pub async fn search(
-        mut link: impl Link,
+    pub(crate) async fn search(
+        mut link: Connection,
         reported: Option<&[(u32, u64)]>,
     ) -> Result<Self, LinkError> {
         let mut counts = BTreeMap::from_iter(reported.unwrap_or_default().iter().copied());
@@ -56,7 +57,7 @@ impl Keyspace {
 
 /// Returns the index and key count of each database with keys in a reply to `INFO`. Returns `None`
 /// if the Keyspace section is missing or unreadable. An empty server still sends its heading.
-pub fn reported_databases(text: &str) -> Option<Vec<(u32, u64)>> {
+pub(crate) fn reported_databases(text: &str) -> Option<Vec<(u32, u64)>> {
     (text.lines()).find(|line| line.trim_end().eq_ignore_ascii_case("# Keyspace"))?;
     let info = Info::new(text);
     let is_database = |name: &str| {
@@ -72,7 +73,7 @@ pub fn reported_databases(text: &str) -> Option<Vec<(u32, u64)>> {
 
 /// Returns the databases other than 0 that `SCAN` does not show to be empty. Also returns the error
 /// reply that ended the search before the server's last database, if there was one.
-async fn other_databases(link: &mut impl Link) -> Result<(Vec<u32>, Option<String>), LinkError> {
+async fn other_databases(link: &mut Connection) -> Result<(Vec<u32>, Option<String>), LinkError> {
     let mut found = Vec::new();
     // A server with a single keyspace may accept and ignore every `SELECT`.
     match link.request(&["SELECT", NO_DATABASE]).await {
@@ -120,7 +121,7 @@ fn is_empty_scan(reply: &Frame) -> bool {
 }
 
 /// Counts the keys of the selected database. Only `SCAN` can establish a count of 0.
-async fn count_keys(link: &mut impl Link) -> Result<u64, LinkError> {
+async fn count_keys(link: &mut Connection) -> Result<u64, LinkError> {
     match link.request(&["DBSIZE"]).await {
         Ok(Frame::Integer(keys @ 1..)) => return Ok(keys.unsigned_abs()),
         Ok(_) | Err(LinkError::Refused(_)) => {}

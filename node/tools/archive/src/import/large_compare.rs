@@ -8,12 +8,10 @@ use shoal_resp::Frame;
 use super::compare::{TTL_SLACK_MS, is_same_ttl};
 use super::copy;
 use super::entry::{Entry, time_to_live};
-use super::network::Network;
 use super::plan::Existing;
 use super::scan::Budget;
 use super::source::Source;
 use super::{Import, PassStats};
-use crate::io::Io;
 use crate::piece::{Digest, PIECE_LEN, Piece, RangeError, RangeReader, pieces_of};
 use crate::writer::{Command, is_forbidden};
 
@@ -44,7 +42,7 @@ impl LargeComparison {
             return import.store(vec![entry], stats).await;
         };
         if piece.number == 0 {
-            let empty = Digest::new(import.io.now_ms());
+            let empty = Digest::new(import.io.unix().0);
             self.digests = Some([empty.clone(), empty]);
         }
         if let Some([source, _]) = &mut self.digests {
@@ -56,8 +54,8 @@ impl LargeComparison {
         let placed = import.placed(&entry)?;
         let is_read = read(import, &placed, budget, &mut target).await?;
         let there = call(import, &placed, &["PTTL".into(), placed.key.clone()]).await?;
-        let (there, left) = (there.as_integer(), time_to_live(&entry, import.io.now_ms()));
-        let is_same = is_read && source.matches(&target, import.io.now_ms() + TTL_SLACK_MS);
+        let (there, left) = (there.as_integer(), time_to_live(&entry, import.io.unix().0));
+        let is_same = is_read && source.matches(&target, import.io.unix().0 + TTL_SLACK_MS);
         match (there, left) {
             (_, None) | (Some(-2), Some(1..TTL_SLACK_MS)) => self.equal += 1,
             (Some(-2), _) if is_same => self.equal += 1,
@@ -79,7 +77,7 @@ impl LargeComparison {
     pub(super) async fn finish(
         self,
         import: &mut Import,
-        source: &mut Source<Io>,
+        source: &mut Source,
         done: u64,
         stats: &mut PassStats,
     ) -> Result<(), String> {
@@ -108,7 +106,7 @@ async fn read(
     let empty = digest.clone();
     while let Some(request) = reader.request() {
         let reply = call(import, entry, &request).await?;
-        match reader.handle(&reply, import.io.now_ms()) {
+        match reader.handle(&reply, import.io.unix().0) {
             Ok(()) => {}
             Err(RangeError::Reply(error)) if is_forbidden(&error) => {
                 *digest = empty;

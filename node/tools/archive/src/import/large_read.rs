@@ -4,9 +4,10 @@ use bytes::Bytes;
 use shoal_resp::{Args, Frame, write_args};
 
 use super::entry::{Entry, expires_in};
-use super::network::Network;
 use super::scan::Budget;
-use crate::link::{Link, LinkError};
+use crate::connection::Connection;
+use crate::io::Io;
+use crate::link::LinkError;
 use crate::piece::{PIECE_LEN, Piece, RangeReader};
 
 pub(super) struct LargeRead {
@@ -36,11 +37,7 @@ impl LargeRead {
         }
     }
 
-    pub(super) async fn next(
-        &mut self,
-        link: &mut impl Link,
-        network: &impl Network,
-    ) -> Result<Next, LinkError> {
+    pub(super) async fn next(&mut self, link: &mut Connection, io: &Io) -> Result<Next, LinkError> {
         let is_first = self.entry.payload.is_empty();
         self.entry.payload = loop {
             if let Some(piece) = self.reader.pop() {
@@ -50,7 +47,7 @@ impl LargeRead {
                 return Ok(Next::Gone);
             };
             let reply = call(link, &request).await?;
-            let result = self.reader.handle(&reply, network.now_ms());
+            let result = self.reader.handle(&reply, io.unix().0);
             if is_first && (result.is_err() || self.reader.is_lossy()) {
                 return Ok(Next::NeedsDump(self.entry.key.clone()));
             }
@@ -61,16 +58,14 @@ impl LargeRead {
             LinkError::check(&reply)?;
             match reply.as_integer() {
                 Some(-2) => return Ok(Next::Gone),
-                millis => {
-                    self.entry.expires = millis.and_then(|ttl| expires_in(ttl, network.now_ms()))
-                }
+                millis => self.entry.expires = millis.and_then(|ttl| expires_in(ttl, io.unix().0)),
             }
         }
         Ok(Next::Piece(self.entry.clone()))
     }
 }
 
-async fn call(link: &mut impl Link, args: &[Bytes]) -> Result<Frame, LinkError> {
+async fn call(link: &mut Connection, args: &[Bytes]) -> Result<Frame, LinkError> {
     let mut request = Vec::new();
     write_args(&mut request, Args::from_bytes(args));
     Ok(link

@@ -12,9 +12,14 @@
 //! | `deletions` | Removes the keys that the source has deleted, unless it has lost them |
 //! | `compare` | Compares all keys, and copies those that differ |
 //!
-//! The module is designed for Shoal's own tools and simulator. Apart from the task, it exports the
-//! parts that `shoal import --check` and `--follow` share with it.
+//! Instead of these steps, `check` only lists what would not be copied, and `follow` replicates the
+//! source until a cut-over.
+//!
+//! The module is designed for Shoal's own tools and simulator. It exports what a driver needs to
+//! configure the task, to answer it, and to read RDB files for it.
 
+mod answer;
+mod check;
 mod compare;
 mod config;
 mod copied_keys;
@@ -23,6 +28,7 @@ mod database_mode;
 mod deletions;
 mod entry;
 mod event;
+mod follow;
 mod info;
 mod journal;
 mod keyspace;
@@ -30,7 +36,6 @@ mod large_compare;
 mod large_read;
 mod modules;
 mod names;
-mod network;
 mod plan;
 mod progress;
 mod reader;
@@ -41,6 +46,8 @@ mod scan;
 mod servers;
 mod source;
 mod storage;
+mod target;
+mod target_types;
 
 use std::rc::Rc;
 
@@ -48,139 +55,155 @@ use shoal_slots::Address;
 
 use crate::error::Error;
 use crate::io::{Io, suspend};
-use crate::writer::{Demand, Writer};
+use crate::writer::Writer;
+pub(crate) use answer::Answers;
+pub use answer::{Answer, Start};
+use answer::{ask, confirmed_primary};
 pub use compare::{TTL_SLACK_MS, is_same};
-pub use config::{ImportConfig, Input};
+pub use config::{FollowConfig, ImportConfig, Input};
 use copied_keys::CopiedKeys;
 pub use database_mode::DatabaseMode;
-pub use entry::{
-    EXTENDED_STREAM_UNSUPPORTED, expires_in, explain_rejection, is_extended_stream, read_payload,
-    write_payload,
-};
-pub use event::ImportEvent;
-pub use info::{free_memory, predates_functions};
+use entry::explain_rejection;
+pub use entry::write_payload;
+pub use event::{CheckReport, FollowStatus, ImportEvent};
 use journal::Journal;
-pub use keyspace::{Keyspace, reported_databases};
+pub(crate) use keyspace::{Keyspace, reported_databases};
 use names::MergedNames;
-pub use network::Network;
-use plan::{Existing, plan};
-pub use plan::{TargetDatabases, check_fit};
-pub use report::CopyErrors;
-use report::plural;
-pub use room::check_room;
+use plan::{Existing, TargetDatabases, plan};
+use report::{CopyErrors, plural};
+use room::check_room;
 use samples::Samples;
-pub use scan::{Budget, Scan, parse_scan_reply};
-pub use servers::{SENTINEL_ADVICE, Servers};
-pub use source::{
-    Batch, Files, KeyError, PAYLOAD_MAX, Position, Source, TOO_LONG, VERSION, convert_payload,
-    describe_dump_error,
-};
+pub use servers::SENTINEL_ADVICE;
+use servers::Servers;
+use source::Source;
+pub use source::{Batch, Files, KeyError, PAYLOAD_MAX, Position, TOO_LONG, VERSION};
 pub use storage::{MemoryStorage, Storage};
+use target::Target;
 
-pub(crate) async fn run(
-    io: Io,
-    config: ImportConfig,
-    input: Input,
-    storage: Rc<dyn Storage>,
-) -> Result<(), Error> {
-    let work = async {
-        let (mut source, seed) = match input {
-            Input::Node(node) => (open(&io, Some(&node)).await?, Some(node)),
-            Input::Sentinels => (open(&io, None).await?, None),
-            Input::Files(files) => (Source::of_files(files), None),
-        };
-        let mut import = Import::prepare(&io, config, seed, &storage, &mut source).await?;
-        let keeps_existing = import.existing == Existing::Keep;
-        io.emit(ImportEvent::Planned { keeps_existing }.into());
-        suspend().await;
-        if let Some((servers, _)) = source.servers() {
-            let is_first =
-                import.journal.position.is_none() || count(&mut import.writer).await? == 0;
-            let copies = CopiedKeys::open(&storage, &import.config.name, is_first)?;
-            copies.add_origin(&servers.origin())?;
-            import.copies = Some(copies);
-        }
-        import.run(source).await
+const SCRIPTS_NOT_COPIED: &str =
+    "Cached scripts are not copied, so EVALSHA fails with NOSCRIPT until clients load them again";
+
+pub(crate) async fn run(io: Io, config: ImportConfig) -> Result<(), Error> {
+    let conclusion = import(&io, config).await.map_err(Error::Import)?;
+    io.emit(ImportEvent::Concluded(conclusion).into());
+    Ok(())
+}
+
+/// Returns the closing message.
+async fn import(io: &Io, config: ImportConfig) -> Result<String, String> {
+    // The writer learns the other nodes now, because the driver can take long to read a file.
+    let mut target = Target::open(Writer::new(io, config.target.clone())).await?;
+    let target_ids = target.writer.member_ids().collect();
+    let question = ImportEvent::SourceNeeded { target_ids };
+    let start = ask(io, question, |answers| answers.start.take()).await;
+    let (mut source, seed) = match start.input {
+        Input::Node(node) => (open(io, Some(&node)).await?, Some(node)),
+        Input::Sentinels => (open(io, None).await?, None),
+        Input::Files(files) => (Source::of_files(files), None),
     };
-    work.await.map_err(Error::Import)
+    if let Some((servers, _)) = source.servers() {
+        servers
+            .warnings
+            .iter()
+            .for_each(|text| io.warn(text.clone()));
+    }
+    let earlier_cut_over = start.earlier_cut_over.as_deref();
+    if config.is_check {
+        return check::run(io, &config, source, target, earlier_cut_over).await;
+    }
+    if let Some(warning) = check::missing_users(&source, &mut target).await? {
+        io.warn(warning);
+    }
+    if let Some(options) = config.follow {
+        check_room(io, &mut source, &mut target, &config.map, config.databases).await?;
+        let obstacles = check::obstacles(&config, &source, &mut target, earlier_cut_over).await?;
+        let (Some((servers, _)), []) = (source.servers(), &obstacles[..]) else {
+            return Err(obstacles.join("\n"));
+        };
+        return follow::run(io, &config, options, servers, seed, target).await;
+    }
+    if let Some(warning) = earlier_cut_over {
+        io.warn(warning.into());
+    }
+    let storage = start.storage;
+    let mut import = Import::prepare(io, config, seed, &storage, &mut source, target).await?;
+    let planned = ImportEvent::Planned {
+        keeps_existing: import.existing == Existing::Keep,
+        flushed: None,
+    };
+    io.emit(planned.into());
+    suspend().await;
+    let Some((servers, _)) = source.servers() else {
+        import.run(source).await?;
+        return Ok("The import is complete".into());
+    };
+    let is_first = import.journal.position.is_none() || import.target.count().await? == 0;
+    let copies = CopiedKeys::open(&storage, &start.name, is_first)?;
+    copies.add_origin(&servers.origin())?;
+    import.copies = Some(copies);
+    import.run(source).await?;
+    Ok(format!(
+        "{SCRIPTS_NOT_COPIED}. To copy later writes to the source, run the same command with \
+         --replace before clients switch to the cluster"
+    ))
 }
 
 /// Opens the live source that has the node `seed`, or else the primary that the driver names.
-async fn open(io: &Io, seed: Option<&Address>) -> Result<Source<Io>, String> {
-    if let Some(seed) = seed {
-        return Source::of_servers(io.clone(), Servers::open(io, seed).await?).await;
-    }
-    io.emit(ImportEvent::PrimaryNeeded.into());
-    let primary = loop {
-        let answer = io.mailbox().relocation.take();
-        match answer {
-            Some(primary) => break primary,
-            None => suspend().await,
+async fn open(io: &Io, seed: Option<&Address>) -> Result<Source, String> {
+    let io = io.for_source();
+    let servers = match seed {
+        Some(seed) => Servers::open(&io, seed).await?,
+        None => {
+            let servers = open_primary(&io).await;
+            servers.map_err(|why| format!("{why}. {SENTINEL_ADVICE}"))?
         }
     };
-    let servers = Servers::open_primary(io, &primary).await;
-    let servers = servers.map_err(|why| format!("{why}. {SENTINEL_ADVICE}"))?;
-    Source::of_servers(io.clone(), servers).await
+    Source::of_servers(io, servers).await
 }
 
-/// Returns the number of keys in the target.
-async fn count(writer: &mut Writer) -> Result<u64, String> {
-    let counts = writer
-        .key_counts()
-        .await
-        .map_err(|error| error.to_string())?;
-    Ok(counts.iter().map(|(_, keys)| keys).sum())
+/// Opens the primary that the source's Sentinels confirm. `io` is the handle for the source.
+async fn open_primary(io: &Io) -> Result<Servers, String> {
+    Servers::open_primary(io, &confirmed_primary(io).await?).await
 }
 
 impl Import {
-    /// Checks that `source` can be copied to the target, and reads the state file. Changes nothing.
+    /// Checks that `source` can be copied to `target`, and reads the state file. Changes nothing.
     async fn prepare(
         io: &Io,
         config: ImportConfig,
         seed: Option<Address>,
         storage: &Rc<dyn Storage>,
-        source: &mut Source<Io>,
+        source: &mut Source,
+        mut target: Target,
     ) -> Result<Self, String> {
-        let mut writer = Writer::new(io, config.target.clone());
-        let (members, ids) = config.members.clone();
-        writer.set_members(members, ids);
-        let databases = writer
-            .database_count()
-            .await
-            .map_err(|error| error.to_string())?;
-        let target_databases = TargetDatabases::new(databases, config.map.clone());
-        let keys = count(&mut writer).await?;
+        let target_databases = TargetDatabases::new(target.databases().await?, config.map.clone());
+        let keys = target.count().await?;
         let (journal, existing) =
             plan(io, &config, storage, source, keys, &target_databases).await?;
         // A kept key can be smaller than the source's. A later run must not delay the cut-over.
         let keeps_none = existing == Existing::Replace || keys == 0;
-        if keeps_none && journal.position != Some(Position::Done) {
-            let check = async |demand: Demand| {
-                let checked =
-                    writer.run_or_give_up(async |writer| writer.check_room(&demand).await);
-                checked.await.map_err(|error| error.to_string())
-            };
-            let mode = Some(journal.rules.databases);
-            let report = |event: ImportEvent| io.emit(event.into());
-            if check_room(source, &config.map, mode, check, report).await? {
-                // A primary may have been replaced meanwhile.
-                let measured = core::mem::replace(source, open(io, seed.as_ref()).await?);
-                if let (Some((before, _)), Some((now, _))) = (measured.servers(), source.servers())
-                    && before.origin().is_lost(&now.origin())
-                {
-                    return Err(
-                        "A server of the source has lost most of its keys, probably in a \
-                                restart. Nothing was copied"
-                            .into(),
-                    );
-                }
+        let mode = Some(journal.rules.databases);
+        if keeps_none
+            && journal.position != Some(Position::Done)
+            && check_room(io, source, &mut target, &config.map, mode).await?
+        {
+            // A primary may have been replaced meanwhile.
+            let measured = core::mem::replace(source, open(io, seed.as_ref()).await?);
+            if let (Some((before, _)), Some((now, _))) = (measured.servers(), source.servers())
+                && before.origin().is_lost(&now.origin())
+            {
+                return Err(
+                    "A server of the source has lost most of its keys, probably in a restart. \
+                     Nothing was copied"
+                        .into(),
+                );
             }
         }
         Ok(Self {
             io: io.clone(),
             config,
             seed,
-            writer,
+            target,
             target_databases,
             databases: journal.rules.databases,
             journal,
@@ -196,7 +219,7 @@ impl Import {
     ///
     /// Returns `false` if keys have moved to a different primary since the previous pass began.
     /// That pass may have missed them.
-    async fn rewind(&self, source: &mut Source<Io>) -> Result<bool, String> {
+    async fn rewind(&self, source: &mut Source) -> Result<bool, String> {
         let mut is_stable = true;
         if let Some((earlier, _)) = source.servers() {
             let reopened = open(&self.io, self.seed.as_ref()).await?;
@@ -214,7 +237,7 @@ impl Import {
     }
 
     /// Copies the keys and the functions, and compares the result with the source.
-    async fn run(mut self, mut source: Source<Io>) -> Result<(), String> {
+    async fn run(mut self, mut source: Source) -> Result<(), String> {
         if self.databases == DatabaseMode::Skip {
             source.keep_only_db0();
         }
@@ -260,7 +283,8 @@ impl Import {
         if source.files().is_some() {
             return Ok(());
         }
-        let (there, total) = (count(&mut self.writer).await?, source.key_count());
+        let there = self.target.count().await?;
+        let total = source.key_count();
         if last.taken + last.shadowed == 0 && there > total {
             self.io.notice(format!(
                 "The cluster has {} than the source. They were written directly to the cluster, or \
@@ -293,7 +317,7 @@ struct Import {
     config: ImportConfig,
     /// The node of [`Input::Node`].
     seed: Option<Address>,
-    writer: Writer,
+    target: Target,
     target_databases: TargetDatabases,
     databases: DatabaseMode,
     journal: Journal,

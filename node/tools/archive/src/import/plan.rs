@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use super::answer::ask;
 use super::config::ImportConfig;
 use super::database_mode::DatabaseMode;
 use super::event::ImportEvent;
@@ -10,7 +11,7 @@ use super::report::{grouped, plural};
 use super::source::{Position, Source};
 use super::storage::Storage;
 use crate::database_map::DatabaseMap;
-use crate::io::{Io, suspend};
+use crate::io::Io;
 
 /// How the import handles keys that already exist in the target.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -24,14 +25,14 @@ pub(super) enum Existing {
 
 /// The number of databases in the target, and the value of `--map-database`.
 #[derive(Debug)]
-pub struct TargetDatabases {
+pub(super) struct TargetDatabases {
     count: u32,
     map: DatabaseMap,
 }
 
 impl TargetDatabases {
     /// Describes a target with `count` databases.
-    pub const fn new(count: u32, map: DatabaseMap) -> Self {
+    pub(super) const fn new(count: u32, map: DatabaseMap) -> Self {
         Self { count, map }
     }
 
@@ -50,7 +51,7 @@ pub(super) async fn plan(
     io: &Io,
     options: &ImportConfig,
     storage: &Rc<dyn Storage>,
-    source: &Source<Io>,
+    source: &Source,
     keys: u64,
     target_databases: &TargetDatabases,
 ) -> Result<(Journal, Existing), String> {
@@ -107,7 +108,7 @@ pub(super) async fn plan(
 
 /// Fails if the source has keys for a database that the target lacks, or if `--map-database` would
 /// combine two databases.
-pub fn check_fit(
+pub(super) fn check_fit(
     chosen: DatabaseMode,
     databases: &[(u32, u64)],
     available: &TargetDatabases,
@@ -162,12 +163,7 @@ async fn choose(
         available.count - 1,
         others.join(", ")
     );
-    io.emit(ImportEvent::ModeNeeded(question).into());
-    loop {
-        let answer = io.mailbox().database_mode.take();
-        match answer {
-            Some(chosen) => return check_fit(chosen, databases, available).map(|()| chosen),
-            None => suspend().await,
-        }
-    }
+    let question = ImportEvent::ModeNeeded(question);
+    let chosen = ask(io, question, |answers| answers.database_mode.take()).await;
+    check_fit(chosen, databases, available).map(|()| chosen)
 }

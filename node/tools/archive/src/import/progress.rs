@@ -52,7 +52,7 @@ impl Import {
         };
         let mut safe = None;
         for step in (progress.pending.take().into_iter()).chain([(checkpoint, position, copied)]) {
-            if !self.writer.is_replicated(&step.0) {
+            if !self.target.writer.is_replicated(&step.0) {
                 progress.pending = Some(step);
                 break;
             }
@@ -75,7 +75,7 @@ impl Import {
         &mut self,
         call: impl AsyncFnOnce(&mut Writer) -> Result<T, Error>,
     ) -> Result<T, String> {
-        match self.writer.run_or_give_up(call).await {
+        match self.target.run(call).await {
             Ok(output) => Ok(output),
             Err(error) => Err(self.handle_error(&error)?),
         }
@@ -86,7 +86,7 @@ impl Import {
         &mut self,
         call: impl AsyncFnOnce(&mut Writer) -> Result<T, Error>,
     ) -> Result<Option<T>, String> {
-        match self.writer.run_or_give_up(call).await {
+        match self.target.run(call).await {
             Ok(output) => Ok(Some(output)),
             Err(error @ Error::Lost(_)) => {
                 let text = self.handle_error(&error)?;

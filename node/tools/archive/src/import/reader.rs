@@ -8,31 +8,33 @@ use shoal_resp::{Frame, write_command};
 
 use super::entry::{Entry, expires_in};
 use super::large_read::{LargeRead, Next};
-use super::network::Network;
 use super::scan::Scan;
 use super::servers::{Servers, SourceDatabase};
 use super::source::{Batch, KeyError, Position, VERSION, convert_payload};
+use crate::connection::Connection;
+use crate::io::Io;
 use crate::link::{Link, LinkError};
 use crate::piece::{PIECE_LEN, Piece, split};
 use crate::writer::Refusal;
 
 /// A pass over the databases of [`Servers`], which are scanned one at a time.
-pub(super) struct Reader<N: Network> {
-    pub(super) network: N,
+pub(super) struct Reader {
+    /// The handle for the source.
+    pub(super) io: Io,
     pub(super) servers: Servers,
     /// The databases that are still to be read, lowest first. The first one is being read.
     source_dbs: VecDeque<SourceDatabase>,
     /// The connection for the first of `source_dbs`, with its database selected.
-    link: Option<N::Link>,
+    link: Option<Connection>,
     scan: Scan,
     /// The keys of the scan's last group that are still to be read in ranges.
     large: Vec<LargeRead>,
 }
 
-impl<N: Network> Reader<N> {
-    pub(super) fn new(network: N, servers: Servers) -> Self {
+impl Reader {
+    pub(super) fn new(io: Io, servers: Servers) -> Self {
         Self {
-            network,
+            io,
             source_dbs: servers.databases.clone().into(),
             servers,
             link: None,
@@ -94,7 +96,7 @@ impl<N: Network> Reader<N> {
             let mut link = match self.link.take() {
                 Some(link) => link,
                 None => {
-                    let mut link = self.network.connect(&source_db.node).await?;
+                    let mut link = Connection::open(&self.io, &source_db.node);
                     if source_db.database != 0 {
                         let database = source_db.database.to_string();
                         link.request(&["SELECT", &database])
@@ -105,7 +107,7 @@ impl<N: Network> Reader<N> {
                 }
             };
             let batch = source_db
-                .read(&self.network, &mut link, scan, &mut self.large)
+                .read(&self.io, &mut link, scan, &mut self.large)
                 .await;
             let batch = batch.map_err(with_context)?;
             self.link = Some(link);
@@ -118,7 +120,7 @@ impl<N: Network> Reader<N> {
 }
 
 /// Returns the replies to `PTTL` and `DUMP` for each key.
-async fn dump(link: &mut impl Link, keys: &[Bytes]) -> Result<Vec<Frame>, LinkError> {
+async fn dump(link: &mut Connection, keys: &[Bytes]) -> Result<Vec<Frame>, LinkError> {
     let mut request = Vec::new();
     for key in keys {
         // Send `PTTL` before `DUMP`, so that `DUMP` is the last command of the pipeline.
@@ -135,14 +137,14 @@ impl SourceDatabase {
     /// Reads the next piece of one of the `large` keys, or else the next keys of `scan`.
     async fn read(
         &self,
-        network: &impl Network,
-        link: &mut impl Link,
+        io: &Io,
+        link: &mut Connection,
         scan: &mut Scan,
         large: &mut Vec<LargeRead>,
     ) -> Result<Batch, LinkError> {
         if let Some(mut read) = large.pop() {
-            let mut batch = self.batch(&scan.cursor, Vec::new(), &[], network.now_ms())?;
-            match read.next(link, network).await? {
+            let mut batch = self.batch(&scan.cursor, Vec::new(), &[], io.unix().0)?;
+            match read.next(link, io).await? {
                 Next::Piece(entry) => {
                     batch.read = Piece::ends_key(&entry.payload).into();
                     large.extend((batch.read == 0).then_some(read));
@@ -152,7 +154,7 @@ impl SourceDatabase {
                 Next::NeedsDump(key) => {
                     let keys = vec![key];
                     let frames = dump(link, &keys).await?;
-                    batch = self.batch(&scan.cursor, keys, &frames, network.now_ms())?;
+                    batch = self.batch(&scan.cursor, keys, &frames, io.unix().0)?;
                 }
             }
             return Ok(batch);
@@ -170,7 +172,7 @@ impl SourceDatabase {
                 large.push(in_ranges(keys.remove(at)));
             }
         }
-        self.batch(&scan.cursor, keys, &frames, network.now_ms())
+        self.batch(&scan.cursor, keys, &frames, io.unix().0)
     }
 
     /// Builds a batch from `frames`, the replies to `PTTL` and `DUMP` for each of `keys`. `cursor`

@@ -7,7 +7,7 @@ const LISTED_MAX: usize = 10;
 
 /// The keys and libraries that cannot be copied: their number, and the first few with the reason.
 #[derive(Debug)]
-pub struct CopyErrors {
+pub(super) struct CopyErrors {
     count: usize,
     listed: Vec<String>,
     listed_max: usize,
@@ -21,7 +21,7 @@ impl Default for CopyErrors {
 
 impl CopyErrors {
     /// Returns an empty collection whose report lists at most `listed_max` errors.
-    pub const fn listing(listed_max: usize) -> Self {
+    pub(super) const fn listing(listed_max: usize) -> Self {
         Self {
             count: 0,
             listed: Vec::new(),
@@ -29,7 +29,7 @@ impl CopyErrors {
         }
     }
 
-    pub fn extend(&mut self, errors: impl IntoIterator<Item = impl ToString>) {
+    pub(super) fn extend(&mut self, errors: impl IntoIterator<Item = impl ToString>) {
         for key_error in errors {
             self.count += 1;
             if self.listed.len() < self.listed_max {
@@ -38,7 +38,7 @@ impl CopyErrors {
         }
     }
 
-    pub fn report(&self) -> Option<String> {
+    pub(super) fn report(&self) -> Option<String> {
         let (count, mut listed) = (self.count, self.listed.join("\n  "));
         if count > self.listed_max {
             listed += &format!("\n  and {} more", count - self.listed_max);

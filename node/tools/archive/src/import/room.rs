@@ -2,23 +2,28 @@
 
 use super::database_mode::DatabaseMode;
 use super::event::ImportEvent;
-use super::network::Network;
 use super::source::Source;
+use super::target::Target;
 use crate::database_map::DatabaseMap;
+use crate::io::Io;
 use crate::writer::Demand;
 
 /// Fails if the keys certainly do not fit. A server's use of memory proves nothing about another's,
 /// so it only decides whether measuring the keys is worth a pass over the source.
 ///
-/// `check` must run [`Writer::check_room`](crate::writer::Writer::check_room), and `report`
-/// receives the progress. Returns whether a live source was measured, which can take long.
-pub async fn check_room(
-    source: &mut Source<impl Network>,
+/// Returns whether a live source was measured, which can take long.
+pub(super) async fn check_room(
+    io: &Io,
+    source: &mut Source,
+    target: &mut Target,
     map: &DatabaseMap,
     mode: Option<DatabaseMode>,
-    mut check: impl AsyncFnMut(Demand) -> Result<(), String>,
-    mut report: impl FnMut(ImportEvent),
 ) -> Result<bool, String> {
+    let report = |event: ImportEvent| io.emit(event.into());
+    let mut check = async |demand: Demand| {
+        let checked = target.run(async |writer| writer.check_room(&demand).await);
+        checked.await.map_err(|error| error.to_string())
+    };
     let target_of = |db| match mode {
         // A merge can skip any key of another database.
         Some(DatabaseMode::Merge | DatabaseMode::Skip) if db > 0 => None,

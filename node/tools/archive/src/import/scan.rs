@@ -9,7 +9,8 @@ use bytes::Bytes;
 use shoal_resp::{Frame, write_command};
 
 use super::info::free_memory;
-use crate::link::{Link, LinkError};
+use crate::connection::Connection;
+use crate::link::LinkError;
 
 /// The maximum `COUNT` argument of a `SCAN` command.
 const KEYS: u64 = 1000;
@@ -31,16 +32,15 @@ const DUMP_MAX: u64 = 16 << 20;
 /// The limit on the total size of the replies to one pipeline, derived from the server's free
 /// memory.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
-pub struct Budget {
+pub(super) struct Budget {
     /// The bytes left below the server's `maxmemory`; `None` if it has no limit.
-    pub free: Option<u64>,
+    pub(super) free: Option<u64>,
 }
 
 impl Budget {
     /// The lowest limit on the size of a pipeline's replies. Used until the server's free memory is
     /// known.
-    pub const SMALLEST: Self = Self { free: Some(0) };
+    pub(super) const SMALLEST: Self = Self { free: Some(0) };
 
     pub(super) fn bytes(self) -> u64 {
         // Use only a quarter of the free memory, to leave room for allocator overhead and other
@@ -50,7 +50,7 @@ impl Budget {
     }
 
     /// Returns the size of the replies with which a large value is read.
-    pub fn range_len(self) -> usize {
+    pub(super) fn range_len(self) -> usize {
         self.bytes() as usize
     }
 
@@ -85,7 +85,7 @@ impl Budget {
 
 /// An iteration over the keys of one database, in groups whose values fit into one pipeline.
 #[derive(Clone, Debug)]
-pub struct Scan {
+pub(super) struct Scan {
     /// The cursor of the `SCAN` call that returned the keys in `waiting`.
     pub(super) cursor: Bytes,
     /// The cursor for the next `SCAN` call, or `None` if the scan is complete.
@@ -96,7 +96,7 @@ pub struct Scan {
     /// Whether the last group is one key that is known to be too large for `DUMP`.
     pub(super) is_large: bool,
     /// The memory usage of the first key of the last group, if it is known.
-    pub last_size: Option<u64>,
+    pub(super) last_size: Option<u64>,
 }
 
 impl Default for Scan {
@@ -106,7 +106,7 @@ impl Default for Scan {
 }
 
 impl Scan {
-    pub const fn new() -> Self {
+    pub(super) const fn new() -> Self {
         Self {
             next: Some(START),
             cursor: START,
@@ -118,8 +118,8 @@ impl Scan {
     }
 
     /// Returns an iteration over only `keys`.
-    pub async fn of_keys(
-        link: &mut impl Link,
+    pub(super) async fn of_keys(
+        link: &mut Connection,
         keys: Vec<Bytes>,
         budget: Budget,
     ) -> Result<Self, LinkError> {
@@ -128,20 +128,23 @@ impl Scan {
         scan.measure(link, keys).await.map(|()| scan)
     }
 
-    pub fn is_done(&self) -> bool {
+    pub(super) fn is_done(&self) -> bool {
         self.waiting.is_empty() && self.next.is_none()
     }
 
     /// Returns the keys for the next `DUMP` pipeline: as many as fit into the reply size limit. The
     /// result can be empty before the end.
-    pub async fn next_keys(&mut self, link: &mut impl Link) -> Result<Vec<Bytes>, LinkError> {
+    pub(super) async fn next_keys(
+        &mut self,
+        link: &mut Connection,
+    ) -> Result<Vec<Bytes>, LinkError> {
         self.next_selected(link, |_| true).await
     }
 
     /// Like [`Self::next_keys`], but skips the keys that `select` rejects.
-    pub async fn next_selected(
+    pub(super) async fn next_selected(
         &mut self,
-        link: &mut impl Link,
+        link: &mut Connection,
         select: impl Fn(&[u8]) -> bool,
     ) -> Result<Vec<Bytes>, LinkError> {
         if self.waiting.is_empty() {
@@ -168,7 +171,7 @@ impl Scan {
     /// Also reads the server's free memory, which limits how many values one pipeline may request.
     async fn find_keys(
         &mut self,
-        link: &mut impl Link,
+        link: &mut Connection,
         select: impl Fn(&[u8]) -> bool,
     ) -> Result<(), LinkError> {
         let Some(cursor) = self.next.take() else {
@@ -197,7 +200,7 @@ impl Scan {
     }
 
     /// Measures each key with `MEMORY USAGE`, and queues the keys in `waiting`.
-    async fn measure(&mut self, link: &mut impl Link, keys: Vec<Bytes>) -> Result<(), LinkError> {
+    async fn measure(&mut self, link: &mut Connection, keys: Vec<Bytes>) -> Result<(), LinkError> {
         let mut request = Vec::new();
         for key in &keys {
             write_command(&mut request, &Budget::measure(key));
@@ -213,7 +216,7 @@ impl Scan {
 const START: Bytes = Bytes::from_static(b"0");
 
 /// Parses a `SCAN` reply into the next cursor and the keys.
-pub fn parse_scan_reply(reply: Frame) -> Option<(Bytes, Vec<Bytes>)> {
+pub(super) fn parse_scan_reply(reply: Frame) -> Option<(Bytes, Vec<Bytes>)> {
     let [cursor, keys] = reply.as_items()? else {
         return None;
     };

@@ -1,13 +1,16 @@
 //! The servers of a live source, and the checks that a scan of them finds all keys.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use shoal_observer::Info;
 use shoal_observer::reply::text_of;
-use shoal_slots::{Address, DatabaseSet, Slot, SlotMap};
+use shoal_slots::{Address, DatabaseSet, Slot, SlotMap, SlotSet};
 
 use super::info::{NOT_IN_SYNC, evicted_keys, incomplete_data_error, predates_functions};
 use super::keyspace::{Keyspace, reported_databases};
-use super::network::Network;
+use crate::connection::Connection;
+use crate::io::Io;
 use crate::link::{Link, LinkError};
 use crate::origin::Origin;
 use crate::probe::{is_in_cluster, slot_map};
@@ -19,7 +22,7 @@ pub const SENTINEL_ADVICE: &str =
 
 /// One server, or the primaries of a cluster, at one time.
 #[derive(Debug)]
-pub struct Servers {
+pub(super) struct Servers {
     nodes: Vec<(Address, Info)>,
     /// The databases that each of `nodes` lists in `INFO`, if it has a Keyspace section.
     reported: Vec<Option<Vec<(u32, u64)>>>,
@@ -30,7 +33,7 @@ pub struct Servers {
     /// The slot map of a cluster; empty for a standalone server.
     slots: SlotMap,
     /// The unsharded databases of a cluster.
-    pub unsharded: DatabaseSet,
+    pub(super) unsharded: DatabaseSet,
     /// The databases with keys, lowest first.
     pub(super) databases: Vec<SourceDatabase>,
 }
@@ -62,8 +65,8 @@ impl SourceDatabase {
 
 impl Servers {
     /// Like [`Self::open`], for the `primary` that Sentinels have confirmed.
-    pub async fn open_primary(network: &impl Network, primary: &Address) -> Result<Self, String> {
-        let servers = Self::open(network, primary).await?;
+    pub(super) async fn open_primary(io: &Io, primary: &Address) -> Result<Self, String> {
+        let servers = Self::open(io, primary).await?;
         if (servers.nodes().iter()).any(|(_, info)| info.get("role") == Some("slave")) {
             return Err(format!(
                 "The Sentinels report {primary} as the primary, but it is a replica"
@@ -76,9 +79,9 @@ impl Servers {
     ///
     /// # Errors
     /// Fails if a server cannot be reached, or if a scan could miss part of the data.
-    pub async fn open(network: &impl Network, seed: &Address) -> Result<Self, String> {
+    pub(super) async fn open(io: &Io, seed: &Address) -> Result<Self, String> {
         let with_context = |failure: LinkError| format!("{seed}: {failure}");
-        let mut link = network.connect(seed).await?;
+        let mut link = Connection::open(io, seed);
         let info = Info::from(
             &link
                 .request(&["INFO", "cluster"])
@@ -104,7 +107,7 @@ impl Servers {
         }
         let (mut nodes, mut reported, mut warnings) = (Vec::new(), Vec::new(), Vec::new());
         for node in addresses {
-            let mut link = network.connect(&node).await?;
+            let mut link = Connection::open(io, &node);
             let with_context = |failure: LinkError| format!("{node}: {failure}");
             let text = text_of(&link.request(&["INFO"]).await.map_err(with_context)?);
             reported.push(reported_databases(&text));
@@ -139,10 +142,10 @@ impl Servers {
     }
 
     /// Searches the primaries for databases with keys.
-    pub(super) async fn find_databases(mut self, network: &impl Network) -> Result<Self, String> {
+    pub(super) async fn find_databases(mut self, io: &Io) -> Result<Self, String> {
         let mut source_dbs = Vec::new();
         for ((node, info), reported) in self.nodes.iter().zip(&self.reported) {
-            let link = network.connect(node).await?;
+            let link = Connection::open(io, node);
             let found = Keyspace::search(link, reported.as_deref()).await;
             let found = found.map_err(|failure| format!("{node}: {failure}"))?;
             if let Some(gap) = found.gap {
@@ -178,23 +181,30 @@ impl Servers {
     }
 
     /// Returns a primary whose `INFO` has no Keyspace section.
-    pub fn node_without_key_counts(&self) -> Option<&Address> {
+    pub(super) fn node_without_key_counts(&self) -> Option<&Address> {
         let index = self.reported.iter().position(Option::is_none)?;
         Some(&self.nodes[index].0)
     }
 
     /// Returns each primary with its reply to `INFO`.
-    pub fn nodes(&self) -> &[(Address, Info)] {
+    pub(super) fn nodes(&self) -> &[(Address, Info)] {
         &self.nodes
     }
 
     /// Returns the slot map, which is empty for a standalone server.
-    pub const fn slots(&self) -> &SlotMap {
+    pub(super) const fn slots(&self) -> &SlotMap {
         &self.slots
     }
 
+    /// Returns all primaries and replicas of a cluster.
+    pub(super) fn members(&self) -> BTreeSet<Address> {
+        let ranges = self.slots.ranges();
+        let replicas = ranges.flat_map(|(range, _)| self.slots.replicas(*range.start()));
+        self.slots.primaries().chain(replicas).cloned().collect()
+    }
+
     /// Returns the standalone server, or one primary of the cluster.
-    pub fn first_node(&self) -> &Address {
+    pub(super) fn first_node(&self) -> &Address {
         &self.nodes[0].0
     }
 
@@ -217,13 +227,13 @@ impl Servers {
     }
 
     /// Returns the distinct function libraries of all primaries.
-    pub async fn functions(&self, network: &impl Network) -> Result<Vec<Bytes>, String> {
+    pub(super) async fn functions(&self, io: &Io) -> Result<Vec<Bytes>, String> {
         let mut libraries: Vec<Bytes> = Vec::new();
         for (node, info) in &self.nodes {
             if predates_functions(info) {
                 continue;
             }
-            let mut link = network.connect(node).await?;
+            let mut link = Connection::open(io, node);
             let reply = link.request(&["FUNCTION", "LIST", "WITHCODE"]).await;
             let reply = reply.map_err(|failure| format!("FUNCTION LIST on {node}: {failure}"))?;
             let list = parse_libraries(&reply);
@@ -238,9 +248,15 @@ impl Servers {
     }
 }
 
+/// Returns the slots that `primary` serves in `map`.
+pub(super) fn slots_of(map: &SlotMap, primary: &Address) -> SlotSet {
+    let served = map.ranges().filter(|(_, owner)| *owner == primary);
+    served.map(|(range, _)| range).collect()
+}
+
 /// Returns an error message if `ROLE` shows a replica that is not in sync. Adds the check to
 /// `unchecked` if the server denies the command.
-async fn role_error(link: &mut impl Link, unchecked: &mut Vec<String>) -> Option<&'static str> {
+async fn role_error(link: &mut Connection, unchecked: &mut Vec<String>) -> Option<&'static str> {
     let reply = link.request(&["ROLE"]).await;
     let what = |failure: &LinkError| format!("is a replica that is not in sync ({failure})");
     let reply = reply.inspect_err(|it| unchecked.push(what(it))).ok()?;
@@ -253,7 +269,7 @@ async fn role_error(link: &mut impl Link, unchecked: &mut Vec<String>) -> Option
 /// Returns an error message if scanning the cluster's primaries could miss keys, because the
 /// cluster is down or a slot is migrating. Adds the checks that the server denies to `unchecked`.
 async fn incomplete_cluster_error(
-    link: &mut impl Link,
+    link: &mut Connection,
     unchecked: &mut Vec<String>,
 ) -> Option<&'static str> {
     match link.request(&["CLUSTER", "INFO"]).await {

@@ -9,9 +9,9 @@ use shoal_rdb::dump::{self, DumpError};
 
 use super::database_mode::DatabaseMode;
 use super::entry::{Entry, is_extended_stream, read_payload, write_payload};
-use super::network::Network;
 use super::reader::Reader;
 use super::servers::Servers;
+use crate::io::Io;
 use crate::writer::Demand;
 
 /// The RDB version of the `RESTORE` payloads that the import sends, which Redis 7.0 and later
@@ -109,7 +109,11 @@ impl FromStr for Position {
 
 /// Converts a `DUMP` payload to the first of two RDB `versions` that can represent its value.
 /// Returns the reason if the value cannot be copied.
-pub fn convert_payload(payload: &Bytes, versions: [u16; 2], now: i64) -> Result<Bytes, String> {
+pub(super) fn convert_payload(
+    payload: &Bytes,
+    versions: [u16; 2],
+    now: i64,
+) -> Result<Bytes, String> {
     if payload.len() > PAYLOAD_MAX {
         return Err(TOO_LONG.into());
     }
@@ -128,7 +132,7 @@ pub fn convert_payload(payload: &Bytes, versions: [u16; 2], now: i64) -> Result<
 }
 
 /// Describes why a payload is unreadable. For a value type that Shoal lacks, names the type.
-pub fn describe_dump_error(error: DumpError) -> String {
+pub(super) fn describe_dump_error(error: DumpError) -> String {
     match error {
         DumpError::BadFormat(kind) => kind.to_string(),
         DumpError::VersionOrChecksum => error.to_string(),
@@ -136,7 +140,7 @@ pub fn describe_dump_error(error: DumpError) -> String {
 }
 
 /// A key that cannot be copied, and the reason.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct KeyError {
     pub database: u32,
@@ -173,9 +177,6 @@ pub trait Files {
     /// Returns the code of each function library.
     fn functions(&self) -> Vec<Bytes>;
 
-    /// Returns the messages about data that is not copied.
-    fn warnings(&self) -> &[String];
-
     /// Skips the keys of other databases from now on.
     fn keep_only_db0(&mut self);
 
@@ -190,35 +191,29 @@ pub trait Files {
 }
 
 /// The keys and the function libraries to import.
-pub struct Source<N: Network>(Kind<N>);
+pub(super) struct Source(Kind);
 
-enum Kind<N: Network> {
-    Servers(Box<Reader<N>>),
+enum Kind {
+    Servers(Box<Reader>),
     File(Box<dyn Files>),
 }
 
-impl<N: Network> fmt::Debug for Source<N> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Source").finish_non_exhaustive()
-    }
-}
-
-impl<N: Network> Source<N> {
-    /// Searches `servers` for databases with keys.
-    pub async fn of_servers(network: N, servers: Servers) -> Result<Self, String> {
-        let servers = servers.find_databases(&network).await?;
-        Ok(Self(Kind::Servers(Box::new(Reader::new(network, servers)))))
+impl Source {
+    /// Searches `servers` for databases with keys. `io` is the handle for the source.
+    pub(super) async fn of_servers(io: Io, servers: Servers) -> Result<Self, String> {
+        let servers = servers.find_databases(&io).await?;
+        Ok(Self(Kind::Servers(Box::new(Reader::new(io, servers)))))
     }
 
     /// Returns a source that reads `files`.
-    pub fn of_files(files: Box<dyn Files>) -> Self {
+    pub(super) fn of_files(files: Box<dyn Files>) -> Self {
         Self(Kind::File(files))
     }
 
     /// Returns the servers of a live source, and the means to reach them.
-    pub fn servers(&self) -> Option<(&Servers, &N)> {
+    pub(super) fn servers(&self) -> Option<(&Servers, &Io)> {
         match &self.0 {
-            Kind::Servers(reader) => Some((&reader.servers, &reader.network)),
+            Kind::Servers(reader) => Some((&reader.servers, &reader.io)),
             Kind::File(_) => None,
         }
     }
@@ -230,24 +225,8 @@ impl<N: Network> Source<N> {
         }
     }
 
-    /// Returns the files, unless the source is live.
-    pub fn into_files(self) -> Option<Box<dyn Files>> {
-        match self.0 {
-            Kind::Servers(_) => None,
-            Kind::File(files) => Some(files),
-        }
-    }
-
-    /// Returns the messages about data that the import may miss without failing.
-    pub fn warnings(&self) -> &[String] {
-        match &self.0 {
-            Kind::Servers(reader) => &reader.servers.warnings,
-            Kind::File(file) => file.warnings(),
-        }
-    }
-
     /// Returns a `(database index, key count)` pair for each database, sorted by index.
-    pub fn databases(&self) -> Vec<(u32, u64)> {
+    pub(super) fn databases(&self) -> Vec<(u32, u64)> {
         let parts = match &self.0 {
             Kind::Servers(reader) => reader.databases(),
             Kind::File(file) => file.databases(),
@@ -260,7 +239,7 @@ impl<N: Network> Source<N> {
     }
 
     /// Fails if `mode` copies all databases, and the source may have some that were not found.
-    pub fn check_databases_known(&self, mode: DatabaseMode) -> Result<(), String> {
+    pub(super) fn check_databases_known(&self, mode: DatabaseMode) -> Result<(), String> {
         match self.servers() {
             Some((servers, _)) if mode != DatabaseMode::Skip => {
                 servers.gap().map_or(Ok(()), |gap| Err(gap.into()))
@@ -270,11 +249,11 @@ impl<N: Network> Source<N> {
     }
 
     /// Returns the number of keys that are still to be read.
-    pub fn key_count(&self) -> u64 {
+    pub(super) fn key_count(&self) -> u64 {
         self.databases().iter().map(|(_, keys)| keys).sum()
     }
 
-    pub fn keep_only_db0(&mut self) {
+    pub(super) fn keep_only_db0(&mut self) {
         match &mut self.0 {
             Kind::Servers(reader) => reader.keep_only_db0(),
             Kind::File(file) => file.keep_only_db0(),
@@ -307,16 +286,16 @@ impl<N: Network> Source<N> {
     }
 
     /// Reads the next batch of keys. Returns `None` at the end.
-    pub async fn next(&mut self) -> Result<Option<Batch>, String> {
+    pub(super) async fn next(&mut self) -> Result<Option<Batch>, String> {
         match &mut self.0 {
             Kind::Servers(reader) => reader.next().await,
             Kind::File(file) => file.next(),
         }
     }
 
-    pub async fn functions(&self) -> Result<Vec<Bytes>, String> {
+    pub(super) async fn functions(&self) -> Result<Vec<Bytes>, String> {
         match &self.0 {
-            Kind::Servers(reader) => reader.servers.functions(&reader.network).await,
+            Kind::Servers(reader) => reader.servers.functions(&reader.io).await,
             Kind::File(file) => Ok(file.functions()),
         }
     }

@@ -158,15 +158,21 @@ impl Reader {
         self.shared.tracks.insert(id, track);
     }
 
+    /// Replaces the configured node.
+    pub(crate) fn relocate(&mut self, node: Address) {
+        self.seed = Prober::new(node.clone());
+        self.config.node = node.clone();
+        if self.peers.contains_key(&NodeId::ZERO) {
+            self.locate(NodeId::ZERO, node);
+        }
+    }
+
     /// Sends the queries that are due, and handles their replies.
     pub(crate) fn probe(&mut self, flow: Flow) -> Result<()> {
         let io = self.shared.io.clone();
         let relocation = io.mailbox().relocation.take();
         if let Some(node) = relocation {
-            (self.seed, self.config.node) = (Prober::new(node.clone()), node.clone());
-            if self.peers.contains_key(&NodeId::ZERO) {
-                self.locate(NodeId::ZERO, node);
-            }
+            self.relocate(node);
         }
         let is_lost = io.is_due(self.surveyed + SURVEY_TIMEOUT);
         if let Some(Ok(answer)) = self.seed.poll()

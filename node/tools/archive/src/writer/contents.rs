@@ -11,7 +11,7 @@ use crate::import::{Keyspace, reported_databases};
 
 impl Writer {
     /// Returns a database index and a key count for each database of each primary.
-    pub async fn key_counts(&mut self) -> Result<Vec<(u32, u64)>> {
+    pub(crate) async fn key_counts(&mut self) -> Result<Vec<(u32, u64)>> {
         let mut counts = Vec::new();
         for (node, info) in self.infos("keyspace").await? {
             if let Some(reported) = reported_databases(&text_of(&info)) {
@@ -29,7 +29,7 @@ impl Writer {
 
     /// Returns the lowest `cluster-databases` value among the primaries. A server that lacks this
     /// option, such as Redis, counts as 1. For a standalone server, returns `databases`.
-    pub async fn database_count(&mut self) -> Result<u32> {
+    pub(crate) async fn database_count(&mut self) -> Result<u32> {
         let name = match self.retry(async |target| Ok(target.unsharded)).await? {
             Some(_) => "cluster-databases",
             None => "databases",
@@ -43,7 +43,7 @@ impl Writer {
     }
 
     /// Returns one section of `INFO` from each primary, ordered by address.
-    pub async fn infos(&mut self, section: &str) -> Result<Vec<(Address, Frame)>> {
+    pub(crate) async fn infos(&mut self, section: &str) -> Result<Vec<(Address, Frame)>> {
         let replies = self.broadcast(&[b"INFO", section.as_bytes()]).await?;
         for (node, reply) in &replies {
             reply

@@ -33,7 +33,6 @@ mod watch;
 use core::cell::Cell;
 use core::fmt;
 use core::time::Duration;
-use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use shoal_keyspace::Extensions;
@@ -174,16 +173,16 @@ impl Writer {
         &mut self.config
     }
 
-    pub(crate) const fn node(&self) -> &Address {
-        &self.config.node
-    }
-
-    /// Lets the first connection use any of `members`, and accept only a cluster that has one of `ids`.
-    pub(crate) fn set_members(&mut self, members: Vec<Address>, ids: BTreeSet<NodeId>) {
-        if let Some(locator) = &mut self.locator {
-            locator.members = members;
-            locator.ids = ids;
+    /// Returns a writer for the same target, without connections or knowledge of earlier writes. It
+    /// connects through any node that this writer knows, and sends `setup` to each primary.
+    pub(crate) fn successor(&self, setup: &'static [&'static str]) -> Self {
+        let mut writer = Self::new(&self.io, WriteConfig::new(self.config.node.clone()));
+        if let Some(locator) = &mut writer.locator {
+            locator.members = self.members().into();
+            locator.ids = self.member_ids().collect();
+            locator.setup = Some(setup);
         }
+        writer
     }
 
     /// Returns the nodes that were known at the last connection, including replicas.

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use shoal_archive::import::{ImportConfig, Input, MemoryStorage};
+use shoal_archive::import::{Answer, ImportConfig, Input, MemoryStorage, Start};
 use shoal_archive::{MemoryStore, Task};
 use shoal_sim::{ArchiveProcess, HostId, World};
 
@@ -15,12 +15,13 @@ const TICK: Duration = Duration::from_millis(10);
 
 fn import(storage: &Rc<MemoryStorage>, replace: bool) -> ArchiveProcess {
     let mut config = ImportConfig::new(ArchiveProcess::address(TARGET));
-    config.name = "source target".into();
     config.replace = replace;
     config.keep = !replace;
     let input = Input::Node(ArchiveProcess::address(SOURCE));
     let seed = replace.into();
-    ArchiveProcess::new(Task::import(config, input, storage.clone(), seed), seed)
+    let mut task = Task::import(config, seed);
+    task.answer(Answer::Source(Start::new(input, storage.clone())));
+    ArchiveProcess::new(task, seed)
 }
 
 fn target_keys(world: &World) -> usize {

@@ -217,10 +217,6 @@ impl Files for Backup {
         Vec::from_iter(self.dataset.libraries.iter().cloned().map(Bytes::from))
     }
 
-    fn warnings(&self) -> &[String] {
-        &[]
-    }
-
     fn keep_only_db0(&mut self) {
         self.dataset.entries.retain(|entry| entry.database == 0);
     }

@@ -4,7 +4,7 @@ use core::time::Duration;
 use std::rc::Rc;
 
 use shoal_archive::import::{
-    ImportConfig, ImportEvent, Input, MemoryStorage, Storage, TTL_SLACK_MS,
+    Answer, ImportConfig, ImportEvent, Input, MemoryStorage, Start, Storage, TTL_SLACK_MS,
 };
 use shoal_archive::{Error, Event, Task};
 use shoal_simnet::HostId;
@@ -232,7 +232,6 @@ impl Import<'_> {
     fn start(&mut self, replace: bool) -> ArchiveProcess {
         let node = ArchiveProcess::address(HostId(0));
         let mut config = ImportConfig::new(node.clone());
-        config.name = "source target".into();
         config.replace = replace;
         config.extensions = self.cluster.setup.extensions.clone();
         let input = match self.backup {
@@ -240,7 +239,9 @@ impl Import<'_> {
             None => Input::Node(node),
         };
         spawn(self.draw, |seed| {
-            Task::import(config, input, self.storage.clone(), seed)
+            let mut task = Task::import(config, seed);
+            task.answer(Answer::Source(Start::new(input, self.storage.clone())));
+            task
         })
     }
 

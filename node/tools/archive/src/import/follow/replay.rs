@@ -1,4 +1,4 @@
-//! Turns the replication stream of one source shard into commands for the target. Performs no I/O.
+//! Turns the replication stream of one source shard into commands for the target.
 //!
 //! A key is *stale* if the target's copy is wrong, because a write to it could not be replayed. A
 //! *sample* is a key's value as read from the source, with the replication offset at that moment.
@@ -8,19 +8,13 @@
 //! A sample of a key that is not stale is compared with the target at the same offset. That
 //! verifies the copy while clients keep writing.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
-use std::ops::AddAssign;
+use core::ops::AddAssign;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use shoal_archive::DatabaseMap;
-use shoal_archive::command::{
-    Class, Dialect, Effect, KeyAccess, accesses, is_client_write, is_deletion, removed_slots,
-    rewrite_idempotent_add,
-};
-use shoal_archive::import::KeyError;
-use shoal_archive::piece::Piece;
 use shoal_capture::{MigrationEvent, Position, ReplId};
 use shoal_commands::{Args, Command};
+use shoal_keyspace::Extensions;
 use shoal_observer::Info;
 use shoal_slots::{DatabaseSet, SlotSet};
 
@@ -29,7 +23,13 @@ use super::key::Key;
 use super::ranges::Range;
 use super::slots::Slots;
 use super::spooled::Spooled;
-use crate::extensions::extensions;
+use crate::DatabaseMap;
+use crate::command::{
+    Class, Dialect, Effect, KeyAccess, accesses, is_client_write, is_deletion, removed_slots,
+    rewrite_idempotent_add,
+};
+use crate::import::KeyError;
+use crate::piece::Piece;
 
 /// The databases that are copied.
 #[derive(Clone, Copy, Debug)]
@@ -80,7 +80,7 @@ impl Content {
     }
 }
 
-/// Work that the driver must finish before it passes the next command.
+/// Work that the session must finish before it passes the next command.
 #[derive(Debug, Eq, PartialEq)]
 pub(super) enum Action {
     /// Delete the shard's keys in one database or in all, and call [`Replay::handle_flushed`].
@@ -100,7 +100,7 @@ pub(super) enum ReplayError {
     )]
     NoSuchDatabase(u32),
     #[error("{0}, and add --flush")]
-    Collision(#[from] shoal_archive::Error),
+    Collision(#[from] crate::Error),
     #[error(
         "The source replicates scripts instead of their writes. Set lua-replicate-commands yes on \
          the source, then run the command again with --flush"
@@ -144,7 +144,7 @@ pub(super) struct Replay {
     /// The replication ID and the offset up to which the stream is handled. `None` until the
     /// snapshot is complete.
     position: Option<(ReplId, u64)>,
-    stale: HashSet<Key>,
+    stale: BTreeSet<Key>,
     /// The stale keys for which no sample has been read.
     wanted: BTreeSet<Key>,
     /// The samples that are ahead of the stream, in offset order.
@@ -166,13 +166,13 @@ impl Replay {
             databases: DatabaseMap::default(),
             unsharded: DatabaseSet::default(),
             position: None,
-            stale: HashSet::new(),
+            stale: BTreeSet::new(),
             wanted: BTreeSet::new(),
             samples: VecDeque::new(),
             sample_bytes: 0,
             refused: BTreeMap::new(),
             counters: Counters::default(),
-            dialect: Dialect::new(extensions(), &Info::default()),
+            dialect: Dialect::new(&Extensions::default(), &Info::default()),
             needs_dumps: false,
         }
     }
@@ -257,7 +257,7 @@ impl Replay {
         self.counters += Counters {
             loaded: 0,
             compared: 0,
-            ..std::mem::take(&mut old.counters)
+            ..core::mem::take(&mut old.counters)
         };
         (self.slots, self.dialect) = (slots, old.dialect.clone());
     }

@@ -1,13 +1,13 @@
 //! The shards of the source. Passes the reader's events to them, and decides which shard each slot
 //! follows.
 
-use std::ops::{Deref, DerefMut};
-use std::time::Duration;
+use core::cell::RefCell;
+use core::ops::{Deref, DerefMut};
+use core::time::Duration;
+use std::rc::Rc;
 
-use shoal_archive::import::Servers;
-use shoal_archive::{DatabaseMap, Mark, ReadEvent, TrackId};
-use shoal_slots::{DatabaseSet, SlotSet};
-use tokio::time::{Instant, timeout};
+use shoal_observer::Info;
+use shoal_slots::{Address, DatabaseSet, Instant, SlotSet};
 
 use super::cut_over::Checkpoint;
 use super::feed::{Feed, refusal};
@@ -17,8 +17,13 @@ use super::replay::{Replay, Scope};
 use super::shard::Shard;
 use super::slots::Slots;
 use super::{Follower, RETRY_TIMEOUT, Stop};
-use crate::import::source::slots_of;
-use crate::remote::{Access, Address};
+use crate::DatabaseMap;
+use crate::command::Dialect;
+use crate::event::ReadEvent;
+use crate::import::Servers;
+use crate::import::servers::slots_of;
+use crate::io::{Io, suspend};
+use crate::mark::{Mark, TrackId};
 
 /// The time without moving slots after which a rebalance is taken to have ended.
 const SETTLING_PERIOD: Duration = Duration::from_secs(2);
@@ -26,8 +31,12 @@ const SETTLING_PERIOD: Duration = Duration::from_secs(2);
 pub(super) struct Shards {
     /// One shard for each of the reader's tracks, and those whose slots wait for a new track.
     list: Vec<Shard>,
-    feed: Feed,
-    access: Access,
+    /// Shared with the session, which fills it while it waits for other work.
+    feed: Rc<RefCell<Feed>>,
+    /// The handle for the source.
+    io: Io,
+    /// The dialect of a shard until its first `INFO`.
+    dialect: Dialect,
     scope: Scope,
     databases: DatabaseMap,
     pub(super) is_cluster: bool,
@@ -43,15 +52,16 @@ pub(super) struct Shards {
 
 impl Shards {
     pub(super) fn new(
-        feed: Feed,
-        follower: &Follower<'_>,
+        feed: Rc<RefCell<Feed>>,
+        follower: &Follower,
         source: &Servers,
         unsharded_in_target: DatabaseSet,
     ) -> Self {
         let mut shards = Self {
             list: Vec::new(),
             feed,
-            access: follower.source.clone(),
+            io: follower.io.for_source(),
+            dialect: Dialect::new(&follower.extensions, &Info::default()),
             scope: follower.scope,
             databases: follower.databases.clone(),
             is_cluster: source.slots().covered() > 0,
@@ -62,7 +72,6 @@ impl Shards {
             interruptions: Vec::new(),
         };
         for (index, (node, info)) in source.nodes().iter().enumerate() {
-            let node = &Address::from(node);
             let slots = shards.served_by(source, node);
             shards.slot_count += slots.len();
             shards.add(None, node.clone(), slots);
@@ -81,13 +90,14 @@ impl Shards {
 
     /// Returns the address of a standalone source.
     pub(super) fn server(&self) -> Address {
-        self.feed.server.borrow().clone()
+        self.feed.borrow().server().clone()
     }
 
     /// Follows a failover of a standalone source.
     pub(super) fn set_server(&mut self, new: &Address) {
-        if self.server() != *new {
-            let old = self.feed.server.send_replace(new.clone());
+        let old = self.server();
+        if old != *new {
+            self.feed.borrow_mut().relocate(new.clone());
             self.report_failover(&old, new);
             self.iter_mut().for_each(|it| it.set_primary(new.clone()));
         }
@@ -95,9 +105,10 @@ impl Shards {
 
     /// Distributes the reader's events until an inbox is full.
     pub(super) fn receive(&mut self) -> Result<(), Stop> {
-        while self.has_room()
-            && let Ok(events) = self.feed.events.try_recv()
-        {
+        while self.has_room() {
+            let Some(events) = self.feed.borrow_mut().pop() else {
+                break;
+            };
             events.into_iter().try_for_each(|it| self.handle(it))?;
         }
         Ok(())
@@ -105,10 +116,11 @@ impl Shards {
 
     /// Like [`Self::receive`], but waits up to `limit` for the first events.
     pub(super) async fn wait(&mut self, limit: Duration) -> Result<(), Stop> {
-        if !self.has_room() {
-            tokio::time::sleep(limit).await;
-        } else if let Ok(Some(events)) = timeout(limit, self.feed.events.recv()).await {
-            events.into_iter().try_for_each(|it| self.handle(it))?;
+        // The reader may have paused for events that have been taken since.
+        self.feed.borrow_mut().fill()?;
+        let end = self.io.now() + limit;
+        while (!self.has_room() || self.feed.borrow().is_empty()) && !self.io.is_due(end) {
+            suspend().await;
         }
         self.receive()
     }
@@ -174,7 +186,9 @@ impl Shards {
 
     /// Reports the start of a rebalance. Returns whether none is in progress.
     pub(super) fn settle(&mut self) -> bool {
-        let was_settled = self.moved.is_none_or(|at| at.elapsed() >= SETTLING_PERIOD);
+        let was_settled = self
+            .moved
+            .is_none_or(|at| self.io.now() - at >= SETTLING_PERIOD);
         if self.moving_slots() == 0 {
             return was_settled;
         }
@@ -182,13 +196,14 @@ impl Shards {
             let text = "The source has moved slots. Copying them again from their new owners";
             self.interruptions.push(text.into());
         }
-        self.moved = Some(Instant::now());
+        self.moved = Some(self.io.now());
         false
     }
 
     /// Returns whether a migration may have left copies of a key on two primaries.
     pub(super) fn may_have_duplicates(&self) -> bool {
-        self.moved.is_some_and(|at| at.elapsed() < RETRY_TIMEOUT)
+        self.moved
+            .is_some_and(|at| self.io.now() - at < RETRY_TIMEOUT)
             || self.active().any(|it| it.replay.slots().is_importing())
     }
 
@@ -196,7 +211,7 @@ impl Shards {
     /// `None` unless each slot follows its owner there.
     pub(super) fn checkpoints(&self, source: &Servers) -> Option<Vec<(usize, Checkpoint)>> {
         let checkpoints = source.nodes().iter().map(|(node, info)| {
-            let (checkpoint, slots) = (Checkpoint::of(info)?, self.served_by(source, &node.into()));
+            let (checkpoint, slots) = (Checkpoint::of(info)?, self.served_by(source, node));
             let index = self
                 .iter()
                 .position(|it| *it.replay.slots().followed() == slots)?;
@@ -220,8 +235,9 @@ impl Shards {
     fn add(&mut self, track: Option<TrackId>, primary: Address, slots: SlotSet) {
         let mut replay = Replay::new(Slots::new(slots, self.unsharded), self.scope);
         replay.databases = self.databases.clone();
+        replay.dialect = self.dialect.clone();
         replay.unsharded = self.unsharded_in_target;
-        let mut shard = Shard::new(&self.access, track, primary, replay);
+        let mut shard = Shard::new(&self.io, track, primary, replay);
         if !self.is_cluster {
             shard.inbox.confirmed = u64::MAX;
         }
@@ -239,7 +255,8 @@ impl Shards {
         match event {
             ReadEvent::Connected { track, address } => self.connect(track, self.resolve(&address)),
             ReadEvent::Change { track, change } => {
-                self.with(track, |it| it.inbox.push_change(change));
+                let now = self.io.unix().0;
+                self.with(track, |it| it.inbox.push_change(change, now));
             }
             ReadEvent::Advanced { track, position } => {
                 self.with(track, |it| it.inbox.push(Event::Offset(position.offset.0)));
@@ -272,15 +289,14 @@ impl Shards {
                 let mut failed = self.iter_mut().filter(|it| *it.address() == address);
                 failed.try_for_each(|it| it.handle_failure(&reason))?;
             }
-            _ => {}
         }
         Ok(())
     }
 
     /// Converts an address of the reader, whose event may precede [`Self::set_server`].
-    fn resolve(&self, address: &shoal_slots::Address) -> Address {
+    fn resolve(&self, address: &Address) -> Address {
         match self.is_cluster {
-            true => address.into(),
+            true => address.clone(),
             false => self.server(),
         }
     }

@@ -1,13 +1,11 @@
 //! One attempt to copy and follow the source, from the snapshots to the cut-over.
 
-use std::time::Duration;
+use core::cell::RefCell;
+use core::time::Duration;
+use std::rc::Rc;
 
-use serde_json::json;
-use shoal_archive::command::is_client_write;
-use shoal_archive::import::{CopyErrors, Servers};
 use shoal_capture::{Change, Command};
-use shoal_platform::clock::Clock;
-use tokio::time::Instant;
+use shoal_slots::Address;
 
 use super::batch::Batch;
 use super::cut_over::{WriteWatch, compare_counts};
@@ -21,8 +19,12 @@ use super::shard::Shard;
 use super::shards::Shards;
 use super::status::Status;
 use super::{Follower, Stop};
-use crate::remote::sentinels::Sentinels;
-use crate::terminal::plural;
+use crate::command::is_client_write;
+use crate::import::answer::{confirmed_primary, newest_primary};
+use crate::import::event::ImportEvent;
+use crate::import::report::CopyErrors;
+use crate::import::servers::Servers;
+use crate::io::{Io, interruptible};
 
 /// The [size](Batch::size) that one shard may add to a batch.
 const BATCH_SIZE: usize = 2 << 20;
@@ -37,12 +39,12 @@ const LATE_WRITE_PERIOD: Duration = Duration::from_secs(1);
 /// The maximum number of snapshots of one shard without a complete verification in between.
 const SNAPSHOTS_MAX: u32 = 5;
 
-pub(super) struct Session<'a, 'b> {
-    follower: &'a mut Follower<'b>,
+pub(super) struct Session<'a> {
+    io: Io,
+    follower: &'a mut Follower,
     mirror: Mirror,
     shards: Shards,
     batch: Batch,
-    clock: Clock,
     writes: WriteWatch,
     /// Whether the function libraries must be copied again.
     are_functions_stale: bool,
@@ -52,31 +54,28 @@ pub(super) struct Session<'a, 'b> {
     obstacle: Option<String>,
 }
 
-impl<'a, 'b> Session<'a, 'b> {
+impl<'a> Session<'a> {
     /// Follows the source until the cut-over. Returns the closing message.
     pub(super) async fn run(
-        follower: &'a mut Follower<'b>,
+        follower: &'a mut Follower,
         source: &Servers,
         mirror: Mirror,
     ) -> Result<String, Stop> {
-        let (feed, reader) = Feed::new(follower.source.clone(), source).await;
-        let clock = Clock::start();
-        let quiet_period = Duration::from_millis(follower.options.follow.quiet_period.into());
+        let io = follower.io.clone();
+        let feed = Rc::new(RefCell::new(Feed::open(&io.for_source(), source).await?));
         let mut session = Self {
-            shards: Shards::new(feed, follower, source, mirror.unsharded()),
+            shards: Shards::new(feed.clone(), follower, source, mirror.unsharded()),
+            writes: WriteWatch::new(io.now(), follower.options.quiet_period),
+            io,
             follower,
             mirror,
             batch: Batch::default(),
-            clock,
-            writes: WriteWatch::new(clock.instant(), quiet_period),
             are_functions_stale: false,
             function_errors: Vec::new(),
             obstacle: None,
         };
-        let result = tokio::select! {
-            result = session.follow() => result,
-            stop = reader => Err(stop),
-        };
+        let read = || feed.borrow_mut().fill().err().map(Err);
+        let result = interruptible(read, session.follow()).await;
         let history = |it: &Shard| {
             Some(CopiedShard {
                 slot: it.replay.slots().followed().first()?,
@@ -87,13 +86,13 @@ impl<'a, 'b> Session<'a, 'b> {
         session.follower.histories = session.shards.iter().filter_map(history).collect();
         match result {
             // Starting over would delete the data of the clients that have switched.
-            Err(Stop::Restart(reason)) if session.follower.has_switched.get() => Err(reason.into()),
+            Err(Stop::Restart(reason)) if session.follower.has_switched => Err(reason.into()),
             result => result,
         }
     }
 
     async fn follow(&mut self) -> Result<String, Stop> {
-        let (mut poll_at, mut was_ready) = (Instant::now(), false);
+        let (mut poll_at, mut was_ready) = (self.io.now(), false);
         loop {
             self.shards.prune();
             self.shards.receive()?;
@@ -110,9 +109,9 @@ impl<'a, 'b> Session<'a, 'b> {
                 self.apply().await?;
             }
             self.watch_writes();
-            if Instant::now() >= poll_at {
+            if self.io.now() >= poll_at {
                 self.poll().await?;
-                poll_at = Instant::now() + POLL_INTERVAL;
+                poll_at = self.io.now() + POLL_INTERVAL;
             }
             if self.are_functions_stale && self.obstacle.is_none() {
                 self.copy_functions().await?;
@@ -121,11 +120,11 @@ impl<'a, 'b> Session<'a, 'b> {
             if is_ready && !was_ready {
                 self.follower.restarts = 0;
                 let status = Status::of(&self.shards);
-                status.print_ready(self.follower, self.errors());
+                status.report_ready(self.follower, self.errors());
             }
             was_ready = is_ready;
-            let is_requested = is_ready && self.follower.trigger.is_set();
-            if is_requested && self.writes.is_probe_due(self.clock.instant()) {
+            let is_requested = is_ready && self.follower.is_requested();
+            if is_requested && self.writes.is_probe_due(self.io.now()) {
                 self.probe().await?;
             }
             if is_requested && self.may_cut_over() {
@@ -224,13 +223,13 @@ impl<'a, 'b> Session<'a, 'b> {
         }
         if has_copy {
             let text = format!("The source {address} cannot resume its stream. Copying it again");
-            self.follower.console.warn(&text);
+            self.follower.io.warn(text);
         } else if !self.follower.keeps_earlier_copy {
             return Ok(());
         }
         self.are_functions_stale = true;
-        match self.follower.options.follow.keep_copy {
-            true => self.shards[index].overwritten = Some(Overwritten::default()),
+        match self.follower.options.keep_copy {
+            true => self.shards[index].overwritten = Some(Overwritten::new(self.io.random())),
             false => self.mirror.flush(None, Some(shard.replay.slots())).await?,
         }
         Ok(())
@@ -305,34 +304,40 @@ impl<'a, 'b> Session<'a, 'b> {
             nodes.retain(|node| node != shard.address());
             nodes.insert(0, shard.address().clone());
         }
-        if let Some(sentinels) = &mut self.follower.sentinels
-            && let Some(primary) = sentinels.newest_primary().await
-        {
+        let (primary, missing_majority) = self.newest_primary().await;
+        if let Some(primary) = primary {
             self.shards.set_server(&primary);
         }
         self.probe().await?;
-        let sentinels = self.follower.sentinels.as_ref();
-        let pending = sentinels.and_then(Sentinels::missing_majority);
-        let pending = pending.unwrap_or_else(|| self.writes.describe());
-        Status::of(&self.shards).print(self.follower, self.obstacle.take(), pending);
+        let pending = missing_majority.unwrap_or_else(|| self.writes.describe());
+        Status::of(&self.shards).report(self.follower, self.obstacle.take(), pending);
         Ok(())
+    }
+
+    /// Returns the newest primary that the source's Sentinels know, if it has any, and an error
+    /// message if no majority of them replies.
+    async fn newest_primary(&self) -> (Option<Address>, Option<String>) {
+        match self.follower.has_sentinels {
+            true => newest_primary(&self.io).await,
+            false => (None, None),
+        }
     }
 
     /// Reads the offset of each primary of the source, and checks that it accepts writes.
     async fn probe(&mut self) -> Result<(), Stop> {
         let is_cluster = self.shards.is_cluster;
-        let can_fail_over = is_cluster || self.follower.sentinels.is_some();
+        let can_fail_over = is_cluster || self.follower.has_sentinels;
         // An operator who requests the cut-over may have made the source refuse writes on purpose.
-        let counts_refusals = self.follower.trigger.is_automatic();
-        let (began, mut latency) = (self.clock.instant(), Duration::ZERO);
+        let counts_refusals = self.follower.is_automatic();
+        let (began, mut latency) = (self.io.now(), Duration::ZERO);
         for shard in self.shards.iter_mut().filter(|it| it.is_active()) {
-            let sent = Instant::now();
+            let sent = self.io.now();
             let report = shard.report(is_cluster).await;
-            let now = self.clock.instant();
+            let now = self.io.now();
             let interruption = match report {
                 Ok((info, cluster)) => {
-                    latency = latency.max(sent.elapsed());
-                    shard.handle_info(&info, self.follower.scope, can_fail_over)?;
+                    latency = latency.max(now - sent);
+                    shard.handle_info(&info, self.follower, can_fail_over)?;
                     (shard.interruptions).inspect(now, &info, &cluster, counts_refusals)
                 }
                 Err(failure) => {
@@ -345,13 +350,13 @@ impl<'a, 'b> Session<'a, 'b> {
                 self.writes.handle_interruption(now, reason);
             }
         }
-        (self.writes).handle_probe(began, self.clock.instant(), latency);
+        (self.writes).handle_probe(began, self.io.now(), latency);
         Ok(())
     }
 
     /// Postpones the cut-over because of a state of the source in which clients may fail to write.
     fn interrupt(&mut self, obstacle: String) {
-        (self.writes).handle_interruption(self.clock.instant(), obstacle.clone());
+        (self.writes).handle_interruption(self.io.now(), obstacle.clone());
         self.obstacle = Some(obstacle);
     }
 
@@ -364,18 +369,18 @@ impl<'a, 'b> Session<'a, 'b> {
                 return Ok(None);
             }
         };
-        if self.follower.sentinels.is_some() {
-            self.shards.set_server(&servers.first_node().into());
+        if self.follower.has_sentinels {
+            self.shards.set_server(servers.first_node());
         }
         Ok(Some(servers))
     }
 
     /// Fails if the source's Sentinels do not confirm the primary that is being replicated.
     async fn confirm_primary(&mut self) -> Result<(), String> {
-        let Some(sentinels) = &mut self.follower.sentinels else {
+        if !self.follower.has_sentinels {
             return Ok(());
-        };
-        match sentinels.confirmed_primary().await? {
+        }
+        match confirmed_primary(&self.io).await? {
             primary if primary == self.shards.server() => Ok(()),
             primary => Err(format!("The source has failed over to {primary}")),
         }
@@ -386,7 +391,7 @@ impl<'a, 'b> Session<'a, 'b> {
         let Some(servers) = self.survey().await? else {
             return Ok(());
         };
-        self.function_errors = match servers.functions(&self.follower.source).await {
+        self.function_errors = match servers.functions(&self.io.for_source()).await {
             Ok(libraries) => self.mirror.replace_functions(libraries).await?,
             Err(error) => vec![format!("all function libraries: {error}")],
         };
@@ -397,15 +402,15 @@ impl<'a, 'b> Session<'a, 'b> {
     /// Restarts the quiet period after new writes or interruptions.
     fn watch_writes(&mut self) {
         for text in self.shards.interruptions.drain(..) {
-            self.follower.console.warn(&text);
-            self.writes.handle_interruption(self.clock.instant(), text);
+            self.io.warn(text.clone());
+            self.writes.handle_interruption(self.io.now(), text);
         }
         let writes = self
             .shards
             .iter()
             .map(|it| it.replay.counters.client_writes)
             .sum();
-        self.writes.handle_writes(self.clock.instant(), writes);
+        self.writes.handle_writes(self.io.now(), writes);
     }
 
     fn may_cut_over(&mut self) -> bool {
@@ -427,7 +432,7 @@ impl<'a, 'b> Session<'a, 'b> {
             self.interrupt("A primary of the source is being replaced, or slots are moving".into());
             return Ok(None);
         };
-        let deadline = Instant::now() + DRAIN_TIMEOUT;
+        let deadline = self.io.now() + DRAIN_TIMEOUT;
         loop {
             let (mut is_busy, mut is_behind) = (false, false);
             for (index, checkpoint) in &checkpoints {
@@ -435,7 +440,7 @@ impl<'a, 'b> Session<'a, 'b> {
                 is_behind |= !checkpoint.is_reached_by(&self.shards[*index].replay);
             }
             self.apply().await?;
-            if !self.may_cut_over() || Instant::now() >= deadline && is_behind {
+            if !self.may_cut_over() || self.io.now() >= deadline && is_behind {
                 return Ok(None);
             }
             if !is_behind {
@@ -476,18 +481,9 @@ impl<'a, 'b> Session<'a, 'b> {
     /// Releases the target to the clients, and checks that no more writes reach the source.
     async fn finish(&mut self, keys: u64) -> Result<String, Stop> {
         self.mirror.release(&mut self.follower.enabled).await?;
-        self.follower.has_switched.set(true);
-        if let Err(error) = self.follower.record.save() {
-            let text = format!("Cannot record the cut-over in the state directory: {error}");
-            self.follower.console.warn(&text);
-        }
+        self.follower.has_switched = true;
         let errors = self.errors();
-        let text = format!(
-            "The lag is zero, and the cluster has {}. Clients may switch to the cluster now",
-            plural(keys, "key", "keys")
-        );
-        let event = json!({"event": "switch", "keys": keys, "text": text});
-        self.follower.console.emit(event, &text);
+        self.io.emit(ImportEvent::Switched { keys }.into());
 
         let late = match self.count_late_writes().await {
             Ok(late) => late,
@@ -500,10 +496,10 @@ impl<'a, 'b> Session<'a, 'b> {
 
     /// Counts the client writes that reach the source within [`LATE_WRITE_PERIOD`].
     async fn count_late_writes(&mut self) -> Result<u64, Stop> {
-        let (deadline, mut late) = (Instant::now() + LATE_WRITE_PERIOD, 0);
-        while Instant::now() < deadline {
+        let (deadline, mut late) = (self.io.now() + LATE_WRITE_PERIOD, 0);
+        while self.io.now() < deadline {
             self.shards.wait(TICK).await?;
-            while Instant::now() < deadline
+            while self.io.now() < deadline
                 && let Some(event) = self.shards.iter_mut().find_map(|shard| shard.inbox.pop())
             {
                 let Event::Transaction(commands, _) = event else {
@@ -522,8 +518,7 @@ impl<'a, 'b> Session<'a, 'b> {
                 }
             }
         }
-        if let Some(sentinels) = &mut self.follower.sentinels
-            && let Some(primary) = sentinels.newest_primary().await
+        if let (Some(primary), _) = self.newest_primary().await
             && primary != self.shards.server()
         {
             return Err(format!("The source has failed over to {primary}").into());

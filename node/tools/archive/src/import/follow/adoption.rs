@@ -11,8 +11,8 @@ use super::mirror::{Mirror, TargetScan};
 use super::replay::Replay;
 use super::sampler::{Sampler, SourceScan};
 use super::{Follower, Stop};
-use crate::remote::Failure;
-use crate::terminal::plural;
+use crate::import::report::plural;
+use crate::link::LinkError;
 
 /// The steps of an adoption, in order.
 #[derive(Clone)]
@@ -35,7 +35,7 @@ pub(super) enum Adoption {
 /// The reason why a step has failed.
 pub(super) enum StepError {
     /// A request to the source has failed. The step can be repeated.
-    Source(Failure),
+    Source(LinkError),
     Stop(Stop),
 }
 
@@ -51,7 +51,7 @@ impl Adoption {
         replay: &mut Replay,
         sampler: &mut Sampler,
         mirror: &mut Mirror,
-        follower: &Follower<'_>,
+        follower: &Follower,
     ) -> Result<Self, StepError> {
         let (scope, slots) = (follower.scope, replay.slots());
         match &mut self {
@@ -102,8 +102,8 @@ fn invalidate(replay: &mut Replay, db: u32, names: Vec<Bytes>) -> Result<(), Sto
     Ok((names.into_iter()).try_for_each(|name| replay.invalidate(Key { db, name }))?)
 }
 
-impl From<Failure> for StepError {
-    fn from(failure: Failure) -> Self {
+impl From<LinkError> for StepError {
+    fn from(failure: LinkError) -> Self {
         Self::Source(failure)
     }
 }

@@ -1,14 +1,12 @@
 //! The progress and the result of following a source, summed over its shards.
 
-use indicatif::{HumanBytes, HumanCount};
-use serde_json::json;
-
 use super::Follower;
 use super::replay::Counters;
 use super::shard::Shard;
 use super::shards::Shards;
 use crate::import::SCRIPTS_NOT_COPIED;
-use crate::terminal::plural;
+use crate::import::event::{FollowStatus, ImportEvent};
+use crate::import::report::{grouped, plural};
 
 pub(super) struct Status {
     pub(super) counters: Counters,
@@ -30,9 +28,9 @@ impl Status {
         }
     }
 
-    /// Shows the progress. `obstacle` is the reason why the source could not be queried, and
+    /// Reports the progress. `obstacle` is the reason why the source could not be queried, and
     /// `pending` describes the event that a requested cut-over is waiting for.
-    pub(super) fn print(&self, follower: &Follower<'_>, obstacle: Option<String>, pending: String) {
+    pub(super) fn report(&self, follower: &Follower, obstacle: Option<String>, pending: String) {
         let Counters {
             loaded,
             commands,
@@ -40,11 +38,8 @@ impl Status {
             ..
         } = self.counters;
         let (phase, detail) = match self.lag {
-            None => ("loading", format!("{} keys loaded", HumanCount(loaded))),
-            _ if !self.is_verified => (
-                "verifying",
-                format!("{} keys verified", HumanCount(compared)),
-            ),
+            None => ("loading", format!("{} keys loaded", grouped(loaded))),
+            _ if !self.is_verified => ("verifying", format!("{} keys verified", grouped(compared))),
             _ if self.moving_slots > 0 => (
                 "verifying",
                 format!(
@@ -52,55 +47,38 @@ impl Status {
                     plural(self.moving_slots, "moved slot", "moved slots")
                 ),
             ),
-            _ if follower.trigger.is_set() => ("cut-over", pending),
+            _ if follower.is_requested() => ("cut-over", pending),
             _ => ("ready", "ready for the cut-over".to_owned()),
         };
-        let detail = obstacle.unwrap_or(detail);
-        let replayed = plural(commands, "command", "commands");
-        let text = match self.lag {
-            Some(lag) => format!("Lag {}, {replayed} replayed, {detail}", HumanBytes(lag)),
-            None => format!("Copying the snapshot: {detail}"),
+        let status = FollowStatus {
+            phase,
+            detail: obstacle.unwrap_or(detail),
+            lag: self.lag,
+            loaded,
+            verified: compared,
+            commands,
         };
-        if !follower.options.json {
-            return follower.console.progress(text);
-        }
-        let event = json!({
-            "event": "progress",
-            "phase": phase,
-            "lag_bytes": self.lag,
-            "loaded_keys": loaded,
-            "verified_keys": compared,
-            "commands": commands,
-            "text": text,
-        });
-        follower.console.emit(event, &text);
+        follower.io.emit(ImportEvent::Following(status).into());
     }
 
     /// Reports that the verification is complete. `errors` lists the data that cannot be copied.
-    pub(super) fn print_ready(&self, follower: &Follower<'_>, errors: Option<String>) {
+    pub(super) fn report_ready(&self, follower: &Follower, errors: Option<String>) {
         if let Some(errors) = errors {
-            follower.console.warn(&errors);
+            follower.io.warn(errors);
         }
         let Counters {
             compared, differed, ..
         } = self.counters;
         if differed > 0 {
             let keys = plural(differed, "key", "keys");
-            follower
-                .console
-                .warn(&format!("Copied {keys} that differed from the source"));
+            let text = format!("Copied {keys} that differed from the source");
+            follower.io.warn(text);
         }
-        let pid = std::process::id();
-        let request = match follower.trigger.is_set() {
-            true => String::new(),
-            false => format!(", then press Enter or run 'kill -USR1 {pid}'"),
+        let ready = ImportEvent::Ready {
+            verified: compared,
+            is_requested: follower.is_requested(),
         };
-        let text = format!(
-            "{} verified. Ready for the cut-over: stop the writes to the source{request}",
-            plural(compared, "key", "keys")
-        );
-        let event = json!({"event": "ready", "verified_keys": compared, "text": text});
-        follower.console.emit(event, &text);
+        follower.io.emit(ready.into());
     }
 
     /// Returns the closing message. `late` is the number of client writes after the cut-over.

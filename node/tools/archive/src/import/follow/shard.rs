@@ -1,17 +1,11 @@
 //! One shard of the source: its waiting events, its client connection and its replay.
 
-use std::time::Duration;
+use core::time::Duration;
 
 use bytes::Bytes;
-use shoal_archive::Lineage;
-use shoal_archive::command::Dialect;
-use shoal_archive::import::KeyError;
-use shoal_archive::writer::Refusal;
-use shoal_archive::{Mark, TrackId};
 use shoal_capture::Position;
 use shoal_observer::Info;
-use shoal_slots::SlotSet;
-use tokio::time::Instant;
+use shoal_slots::{Address, Instant, SlotSet};
 
 use super::adoption::{Adoption, StepError};
 use super::batch::Batch;
@@ -26,9 +20,14 @@ use super::replay::{Content, Replay, Sample, Scope};
 use super::sampler::Sampler;
 use super::slots::Slots;
 use super::{Follower, RETRY_DELAY, RETRY_TIMEOUT, Stop};
-use crate::extensions::extensions;
+use crate::command::Dialect;
+use crate::import::KeyError;
 use crate::import::check::replica_error;
-use crate::remote::{Access, Address, Failure, may_retry};
+use crate::io::Io;
+use crate::lineage::Lineage;
+use crate::link::LinkError;
+use crate::mark::{Mark, TrackId};
+use crate::writer::Refusal;
 
 /// The maximum number of stale keys to measure in one pipeline.
 const KEYS_MAX: usize = 1000;
@@ -44,6 +43,7 @@ const RECOPY_INTERVAL: Duration = Duration::from_millis(20);
 const RECOPY_INTERVAL_MAX: Duration = Duration::from_millis(200);
 
 pub(super) struct Shard {
+    io: Io,
     /// The reader's track. `None` before the first snapshot, and if the stream cannot continue.
     pub(super) track: Option<TrackId>,
     pub(super) is_connected: bool,
@@ -76,13 +76,10 @@ pub(super) struct Shard {
 }
 
 impl Shard {
-    pub(super) fn new(
-        access: &Access,
-        track: Option<TrackId>,
-        primary: Address,
-        replay: Replay,
-    ) -> Self {
+    /// Creates a shard. `io` is the handle for the source.
+    pub(super) fn new(io: &Io, track: Option<TrackId>, primary: Address, replay: Replay) -> Self {
         Self {
+            io: io.clone(),
             track,
             is_connected: track.is_some(),
             down_since: None,
@@ -91,15 +88,15 @@ impl Shard {
             owned: SlotSet::new(),
             adoption: None,
             replay,
-            sampler: Sampler::new(access.clone(), primary),
+            sampler: Sampler::new(io.clone(), primary),
             interruptions: InterruptionDetector::default(),
             history: None,
             source_offset: 0,
             has_copy: track.is_some(),
             overwritten: None,
             unverified_snapshots: 0,
-            recopy_at: Instant::now(),
-            retry_at: Instant::now(),
+            recopy_at: io.now(),
+            retry_at: io.now(),
             failing_since: None,
             // A new track loads no keys unless it succeeds another shard.
             is_verified: track.is_some(),
@@ -149,9 +146,10 @@ impl Shard {
 
     /// Records a failed request. Fails if the shard's slots have had no stream for too long.
     pub(super) fn handle_failure(&mut self, why: &str) -> Result<(), Stop> {
+        let now = self.io.now();
         if self.is_connected
             || !self.is_active()
-            || self.down_since.get_or_insert_with(Instant::now).elapsed() < RETRY_TIMEOUT
+            || now - *self.down_since.get_or_insert(now) < RETRY_TIMEOUT
         {
             return Ok(());
         }
@@ -192,7 +190,7 @@ impl Shard {
     }
 
     /// Returns the primary's reply to `INFO`, and to `CLUSTER INFO` if `is_cluster` is set.
-    pub(super) async fn report(&mut self, is_cluster: bool) -> Result<(Info, Info), Failure> {
+    pub(super) async fn report(&mut self, is_cluster: bool) -> Result<(Info, Info), LinkError> {
         let info = self.sampler.info().await?;
         match is_cluster {
             true => Ok((info, self.sampler.cluster_info().await?)),
@@ -205,17 +203,17 @@ impl Shard {
     pub(super) fn handle_info(
         &mut self,
         info: &Info,
-        scope: Scope,
+        follower: &Follower,
         can_fail_over: bool,
     ) -> Result<(), Stop> {
-        self.replay.dialect = Dialect::new(extensions(), info);
+        self.replay.dialect = Dialect::new(&follower.extensions, info);
         match Checkpoint::of(info) {
             Some(checkpoint) => {
                 self.source_offset = checkpoint.offset;
                 if let Some(history) = &mut self.history
                     && checkpoint.belongs_to(&self.replay)
                 {
-                    history.keys = count_keys(info.databases(), scope);
+                    history.keys = count_keys(info.databases(), follower.scope);
                     history.empty_start = info.number(Lineage::EMPTY_START_FIELD);
                 }
             }
@@ -228,7 +226,7 @@ impl Shard {
     /// Reads the samples that are due: those of stale keys, and the next ones to verify. Returns
     /// whether any request was made.
     pub(super) async fn sample(&mut self, scope: Scope, batch: &mut Batch) -> Result<bool, Stop> {
-        let began = Instant::now();
+        let began = self.io.now();
         if !self.may_query() {
             return Ok(false);
         }
@@ -253,8 +251,8 @@ impl Shard {
         if has_read {
             // Pause in proportion to the work, so that a large key that is always stale does not
             // keep the source busy.
-            let pause = (began.elapsed() * 4).clamp(RECOPY_INTERVAL, RECOPY_INTERVAL_MAX);
-            self.recopy_at = Instant::now() + pause;
+            let pause = ((self.io.now() - began) * 4).clamp(RECOPY_INTERVAL, RECOPY_INTERVAL_MAX);
+            self.recopy_at = self.io.now() + pause;
         }
         if self.is_verified || held_bytes > VERIFIED_BYTES_MAX {
             return Ok(has_read);
@@ -276,7 +274,7 @@ impl Shard {
     pub(super) async fn copy_adopted(
         &mut self,
         mirror: &mut Mirror,
-        follower: &Follower<'_>,
+        follower: &Follower,
     ) -> Result<bool, Stop> {
         if !self.may_query() || self.replay.wanted_count() >= WANTED_MAX {
             return Ok(false);
@@ -308,11 +306,13 @@ impl Shard {
 
     /// Marks the keys of a command that this program does not know as stale.
     pub(super) async fn invalidate_keys_of(&mut self, db: u32, args: &[Bytes]) -> Result<(), Stop> {
-        let deadline = Instant::now() + RETRY_TIMEOUT;
+        let deadline = self.io.now() + RETRY_TIMEOUT;
         let names = loop {
             match self.sampler.keys_of(args).await {
                 Ok(names) => break names,
-                Err(Failure::Unreachable(_)) if may_retry(deadline, RETRY_DELAY).await => {}
+                Err(LinkError::Unreachable(_)) if self.io.now() < deadline => {
+                    self.io.sleep(RETRY_DELAY).await
+                }
                 Err(failure) => {
                     let name = args.first().map(|name| name.escape_ascii().to_string());
                     return Err(Stop::Fail(format!(
@@ -330,7 +330,7 @@ impl Shard {
     }
 
     fn may_query(&self) -> bool {
-        self.is_active() && self.replay.position().is_some() && Instant::now() >= self.retry_at
+        self.is_active() && self.replay.position().is_some() && self.io.now() >= self.retry_at
     }
 
     fn held_bytes(&self, batch: &Batch) -> usize {
@@ -340,7 +340,7 @@ impl Shard {
     /// Passes samples to the replay, or schedules a retry. Returns whether there were samples.
     fn accept(
         &mut self,
-        samples: Result<Vec<Sample>, Failure>,
+        samples: Result<Vec<Sample>, LinkError>,
         batch: &mut Batch,
     ) -> Result<bool, Stop> {
         match samples {
@@ -354,15 +354,15 @@ impl Shard {
     }
 
     /// Delays the next read of keys. Fails if a retry is unlikely to succeed.
-    fn retry(&mut self, failure: &Failure) -> Result<(), Stop> {
-        let now = Instant::now();
+    fn retry(&mut self, failure: &LinkError) -> Result<(), Stop> {
+        let now = self.io.now();
         // The slot has moved, so the next mark releases it.
         if failure.is("MOVED") || failure.is("ASK") {
             (self.retry_at, self.failing_since) = (now + RETRY_DELAY, None);
             return Ok(());
         }
         let is_final =
-            matches!(failure, Failure::Refused(it) if !Refusal::of(it.as_bytes()).may_pass());
+            matches!(failure, LinkError::Refused(it) if !Refusal::of(it.as_bytes()).may_pass());
         let failing_for = now - *self.failing_since.get_or_insert(now);
         if is_final || failing_for > RETRY_TIMEOUT {
             return Err(Stop::Fail(format!(

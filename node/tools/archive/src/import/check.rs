@@ -1,49 +1,53 @@
 //! `shoal import --check`, and the conditions under which `--follow` can start.
 
-use std::fmt;
+use core::fmt;
 
-use serde_json::json;
-use shoal_archive::Piece;
-use shoal_archive::import::{
-    Batch, CopyErrors, EXTENDED_STREAM_UNSUPPORTED, KeyError, Network, TargetDatabases, check_fit,
-    describe_dump_error, is_extended_stream, read_payload,
-};
-use shoal_archive::writer::parse_libraries;
+use shoal_observer::reply::{field, text_of};
 use shoal_rdb::Value;
 use shoal_resp::Frame;
+use shoal_slots::Address;
 
-use super::cut_over_record::CutOverRecord;
-use super::modules::TargetTypes;
-use super::report::bar;
-use super::source::Source;
+use super::config::ImportConfig;
+use super::copy::read;
+use super::database_mode::DatabaseMode;
+use super::entry::{EXTENDED_STREAM_UNSUPPORTED, is_extended_stream, read_payload};
+use super::event::{CheckReport, ImportEvent};
+use super::plan::{TargetDatabases, check_fit};
+use super::report::{CopyErrors, plural};
+use super::source::{KeyError, Source, describe_dump_error};
 use super::target::Target;
-use super::{Databases, Options};
-use crate::console::Console;
-use crate::remote::{Address, Client, field, text_of};
-use crate::terminal::plural;
+use super::target_types::TargetTypes;
+use crate::connection::Connection;
+use crate::io::Io;
+use crate::link::Link;
+use crate::piece::Piece;
+use crate::writer::parse_libraries;
 
 /// The maximum number of keys that `--check` names.
 const LISTED_MAX: usize = 1000;
 
 /// Reads the whole source, and lists everything that the import would not copy. Changes nothing.
 pub(super) async fn run(
-    options: &Options,
+    io: &Io,
+    config: &ImportConfig,
     mut source: Source,
     mut target: Target,
-    console: &Console,
+    earlier_cut_over: Option<&str>,
 ) -> Result<String, String> {
-    let blockers = obstacles(options, &source, &mut target).await?;
-    if options.conflicts.databases == Some(Databases::Skip) {
-        for (database, keys) in source.databases().into_iter().filter(|it| it.0 > 0) {
+    let mut report = CheckReport {
+        blockers: obstacles(config, &source, &mut target, earlier_cut_over).await?,
+        ..CheckReport::default()
+    };
+    if config.databases == Some(DatabaseMode::Skip) {
+        for (database, keys) in source.databases().into_iter().filter(|(db, _)| *db > 0) {
             let keys = plural(keys, "key", "keys");
-            console.warn(&format!("Skipping {keys} in database {database}"));
+            io.warn(format!("Skipping {keys} in database {database}"));
         }
         source.keep_only_db0();
     }
-    let mut users = None;
-    if let Some((servers, access)) = source.servers() {
-        let listed = acl_users(&mut access.connect(servers.first_node()).await?).await;
-        console.warn(&match &listed {
+    if let Some((servers, source_io)) = source.servers() {
+        let listed = acl_users(source_io, servers.first_node()).await;
+        io.warn(match &listed {
             Ok(names) if names.is_empty() => "The configuration is not copied".into(),
             Ok(names) => format!(
                 "The configuration and these ACL users are not copied: {}",
@@ -51,63 +55,44 @@ pub(super) async fn run(
             ),
             Err(error) => format!("The configuration and ACL users are not copied ({error})"),
         });
-        users = listed.ok();
+        report.users = listed.ok();
     }
     let has_extended_streams = target.has_command("xnack").await?;
-    let types = TargetTypes::of(&mut target).await?;
-    let (mut errors, mut keys) = (CopyErrors::listing(LISTED_MAX), 0);
-    let (mut refused_keys, mut refused_count) = (Vec::new(), 0);
-    let bar = bar("checking", source.key_count());
-    while let Some(Batch {
-        entries,
-        mut refused,
-        read,
-        ..
-    }) = source.next().await?
-    {
-        for entry in &entries {
+    let types = TargetTypes::of(&mut target, &config.extensions).await?;
+    let mut errors = CopyErrors::listing(LISTED_MAX);
+    let began = ImportEvent::PassBegan {
+        stage: "checking",
+        total: source.key_count(),
+    };
+    io.emit(began.into());
+    let mut done = 0;
+    while let Some(batch) = read(io, &mut source, done).await? {
+        let mut refused = batch.refused;
+        for entry in &batch.entries {
             match check_payload(&entry.payload, has_extended_streams, &types) {
-                Ok(()) => keys += u64::from(Piece::ends_key(&entry.payload)),
+                Ok(()) => report.keys += u64::from(Piece::ends_key(&entry.payload)),
                 Err(why) => refused.push(KeyError::new(entry.database, &entry.key, &why)),
             }
         }
-        let listed = refused.iter().take(LISTED_MAX - refused_keys.len());
-        refused_keys.extend(listed.map(|error| {
-            let key = String::from_utf8_lossy(&error.key);
-            json!({"database": error.database, "key": key, "reason": error.reason})
-        }));
-        refused_count += refused.len();
+        let listed = refused.iter().take(LISTED_MAX - report.refused_keys.len());
+        report.refused_keys.extend(listed.cloned());
+        report.refused_count += refused.len();
         errors.extend(refused);
-        bar.inc(read);
+        done += batch.read;
     }
-    bar.finish_and_clear();
-    let (libraries, functions_error) = match source.functions().await {
-        Ok(libraries) => (libraries, None),
-        Err(error) => (Vec::new(), Some(format!("all function libraries: {error}"))),
-    };
-    if options.json {
-        let event = json!({
-            "event": "check",
-            "keys": keys,
-            "refused_count": refused_count,
-            "refused_keys": refused_keys,
-            "libraries": functions_error.is_none().then_some(libraries.len()),
-            "users": users,
-            "blockers": blockers,
-        });
-        console.emit(event, "");
+    io.emit(ImportEvent::PassEnded(done).into());
+    match source.functions().await {
+        Ok(libraries) => report.libraries = Some(libraries.len()),
+        Err(error) => errors.extend([format!("all function libraries: {error}")]),
     }
-    errors.extend(functions_error);
-    let failures = Vec::from_iter(blockers.into_iter().chain(errors.report()));
+    let failures = Vec::from_iter(report.blockers.iter().cloned().chain(errors.report()));
+    let libraries = report.libraries.unwrap_or(0) as u64;
     let summary = format!(
         "{} and {} can be copied. Nothing was changed",
-        plural(keys, "key", "keys"),
-        plural(
-            libraries.len() as u64,
-            "function library",
-            "function libraries"
-        )
+        plural(report.keys, "key", "keys"),
+        plural(libraries, "function library", "function libraries")
     );
+    io.emit(ImportEvent::Checked(report.into()).into());
     match failures.is_empty() {
         true => Ok(summary),
         false => Err(format!("{}\n{summary}", failures.join("\n"))),
@@ -118,7 +103,7 @@ pub(super) async fn run(
 fn check_payload(
     payload: &[u8],
     has_extended_streams: bool,
-    types: &TargetTypes,
+    types: &TargetTypes<'_>,
 ) -> Result<(), String> {
     if Piece::parse(payload).is_some() {
         return Ok(());
@@ -134,30 +119,30 @@ fn check_payload(
 
 /// Returns one message for each reason why the import cannot start with these options.
 pub(super) async fn obstacles(
-    options: &Options,
+    config: &ImportConfig,
     source: &Source,
     target: &mut Target,
+    earlier_cut_over: Option<&str>,
 ) -> Result<Vec<String>, String> {
-    let databases = options.conflicts.databases.unwrap_or(Databases::Same);
-    let available =
-        TargetDatabases::new(target.databases().await?, options.conflicts.database_map()?);
-    let fit = check_fit(databases.into(), &source.databases(), &available);
+    let databases = config.databases.unwrap_or(DatabaseMode::Same);
+    let available = TargetDatabases::new(target.databases().await?, config.map.clone());
+    let fit = check_fit(databases, &source.databases(), &available);
     let mut obstacles = Vec::from_iter(fit.err());
-    obstacles.extend(source.check_databases_known(databases.into()).err());
-    if !options.follow.enabled {
+    obstacles.extend(source.check_databases_known(databases).err());
+    let Some(follow) = config.follow else {
         let keys = target.count().await?;
-        if keys > 0 && !options.conflicts.replace && !options.conflicts.keep {
+        if keys > 0 && !config.replace && !config.keep {
             let keys = plural(keys, "key", "keys");
             obstacles.push(format!(
                 "The cluster already has {keys}. Add --replace or --keep"
             ));
         }
         return Ok(obstacles);
-    }
-    let Some((servers, access)) = source.servers() else {
+    };
+    let Some((servers, io)) = source.servers() else {
         return Ok(vec!["--follow needs a running server, not a file".into()]);
     };
-    if matches!(databases, Databases::Merge | Databases::Prefix) {
+    if matches!(databases, DatabaseMode::Merge | DatabaseMode::Prefix) {
         obstacles.push(
             "--follow cannot merge databases. Raise the cluster's cluster-databases, or use \
              --databases skip"
@@ -165,12 +150,11 @@ pub(super) async fn obstacles(
         );
     }
     if let Some(node) = servers.node_without_key_counts() {
-        obstacles.push(missing_info_error(&node.into(), "Keyspace section"));
+        obstacles.push(missing_info_error(node, "Keyspace section"));
     }
     let mut targets = target.info("server").await?;
     targets.extend(target.info("replication").await?);
-    for (address, info) in servers.nodes() {
-        let node = &Address::from(address);
+    for (node, info) in servers.nodes() {
         let is_shared = |name| {
             let value = info.get(name);
             value.is_some() && targets.iter().any(|(_, it)| it.get(name) == value)
@@ -185,7 +169,7 @@ pub(super) async fn obstacles(
         } else if info.get("role") != Some("master") {
             obstacles.push(replica_error(node));
         }
-        let denial = psync_denial(&mut access.connect(address).await?).await;
+        let denial = psync_denial(io, node).await;
         obstacles.extend(denial.map(|why| psync_error(node, &why)));
     }
     let modes = target
@@ -198,7 +182,7 @@ pub(super) async fn obstacles(
                 .into(),
         );
     }
-    if options.follow.flush {
+    if follow.flush {
         return Ok(obstacles);
     }
     let contents = Contents::of(target).await?;
@@ -209,11 +193,10 @@ pub(super) async fn obstacles(
                 .into(),
         );
     } else if !contents.is_empty() {
-        let advice = CutOverRecord::of(target).await?.warning().unwrap_or_else(|| {
+        let advice = earlier_cut_over.unwrap_or(
             "If clients already use the cluster, do not import again. Otherwise, add --flush to \
-             delete its data"
-                .into()
-        });
+             delete its data",
+        );
         obstacles.push(format!(
             "The cluster already has {contents}, but --follow needs an empty cluster. {advice}"
         ));
@@ -277,15 +260,16 @@ pub(super) fn replica_error(node: &Address) -> String {
 
 /// Returns the reason why the server would refuse to replicate, if it can be found without sending
 /// `PSYNC`, which would start a snapshot.
-async fn psync_denial(client: &mut Client) -> Option<String> {
-    let command = client.query_frame(&["COMMAND", "INFO", "psync"]).await.ok();
+async fn psync_denial(io: &Io, node: &Address) -> Option<String> {
+    let mut link = Connection::open(io, node);
+    let command = link.request(&["COMMAND", "INFO", "psync"]).await.ok();
     if let Some([Frame::Null]) = command.as_ref().and_then(Frame::as_items) {
         return Some("the command PSYNC is disabled".into());
     }
-    let user = client.query(&["ACL", "WHOAMI"]).await.ok()?;
+    let user = text_of(&link.request(&["ACL", "WHOAMI"]).await.ok()?);
     for args in [&["PSYNC", "?", "-1"], &["REPLCONF", "ACK", "0"]] {
         let dry_run = [&["ACL", "DRYRUN", &user][..], args].concat();
-        let verdict = client.query(&dry_run).await.ok()?;
+        let verdict = text_of(&link.request(&dry_run).await.ok()?);
         if verdict != "OK" {
             return Some(verdict);
         }
@@ -299,13 +283,11 @@ pub(super) async fn missing_users(
     source: &Source,
     target: &mut Target,
 ) -> Result<Option<String>, String> {
-    let Some((servers, access)) = source.servers() else {
+    let Some((servers, io)) = source.servers() else {
         return Ok(None);
     };
-    let mut names = match access.connect(servers.first_node()).await {
-        Ok(mut client) => acl_users(&mut client).await.unwrap_or_default(),
-        Err(_) => Vec::new(),
-    };
+    let listed = acl_users(io, servers.first_node()).await;
+    let mut names = listed.unwrap_or_default();
     if names.is_empty() {
         return Ok(None);
     }
@@ -324,8 +306,8 @@ pub(super) async fn missing_users(
 }
 
 /// Returns the names of the ACL users other than `default`.
-async fn acl_users(client: &mut Client) -> Result<Vec<String>, String> {
-    let reply = client.query_frame(&["ACL", "USERS"]).await;
+async fn acl_users(io: &Io, node: &Address) -> Result<Vec<String>, String> {
+    let reply = Connection::open(io, node).request(&["ACL", "USERS"]).await;
     let reply = reply.map_err(|failure| format!("cannot list the users: {failure}"))?;
     let names = reply.as_items().into_iter().flatten().map(text_of);
     Ok(names.filter(|name| name != "default").collect())

@@ -1,13 +1,13 @@
-//! What the import has copied from each shard, in the terms of [`Origin`]. Performs no I/O.
+//! What the import has copied from each shard, in the terms of [`Origin`].
 
-use shoal_archive::{Holder, Lineage, Origin};
 use shoal_capture::ReplId;
 use shoal_observer::Info;
-use shoal_slots::Slot;
+use shoal_slots::{Address, Slot};
 
 use super::replay::Scope;
-use crate::remote::Address;
-use crate::terminal::plural;
+use crate::import::report::plural;
+use crate::lineage::Lineage;
+use crate::origin::{Holder, Origin};
 
 /// The replication ID under which a shard was copied, and its last known number of keys.
 #[derive(Clone, Copy, Debug)]
@@ -51,7 +51,7 @@ impl History {
 
     fn holder(self, address: &Address) -> Holder {
         let mut holder = Holder::new(self.replid.to_string(), self.keys, self.empty_start);
-        holder.address = Some(address.clone().into());
+        holder.address = Some(address.clone());
         holder
     }
 }
@@ -61,7 +61,7 @@ fn current_holder(address: &Address, info: &Info, scope: Scope) -> Holder {
     let keys = count_keys(info.databases(), scope);
     let mut holder = Holder::new(id, keys, info.number(Lineage::EMPTY_START_FIELD));
     holder.former_id = info.get("master_replid2").map(String::from);
-    holder.address = Some(address.clone().into());
+    holder.address = Some(address.clone());
     holder
 }
 
@@ -77,13 +77,13 @@ pub(super) struct CopiedShard {
 /// The keys that a primary had before would hide that loss from [`History::check`].
 pub(super) fn check_gone(
     shards: &[CopiedShard],
-    primaries: &[(shoal_slots::Address, Info)],
+    primaries: &[(Address, Info)],
     scope: Scope,
 ) -> Result<(), String> {
     let before = Origin::from_iter(shards.iter().map(|it| it.history.holder(&it.primary)));
     let now = primaries
         .iter()
-        .map(|(node, info)| current_holder(&node.into(), info, scope));
+        .map(|(node, info)| current_holder(node, info, scope));
     match before.is_lost(&now.collect()) {
         true => Err(
             "The source has lost its data: shards are gone, and no others have their keys".into(),
@@ -102,6 +102,10 @@ pub(super) fn count_keys(databases: impl IntoIterator<Item = (u32, u64)>, scope:
 mod tests {
     use super::*;
 
+    fn local(port: u16) -> Address {
+        Address::new("127.0.0.1", port)
+    }
+
     /// Returns whether a copy of `copied` keys under the ID `a` may be replaced.
     fn may_replace(copied: u64, ids: [&str; 2], keys: u64) -> bool {
         let [current, previous] = ids.map(|digit| digit.repeat(40));
@@ -115,14 +119,14 @@ mod tests {
             empty_start: None,
             is_copied: true,
         };
-        (history.check(&Address::local(1), &info, Scope::OnlyDb0)).is_ok()
+        (history.check(&local(1), &info, Scope::OnlyDb0)).is_ok()
     }
 
     #[test]
     fn primary_at_the_address_of_another_shard_neither_hides_nor_feigns_a_loss() {
         let shards = [(1, b'a'), (2, b'b')].map(|(port, digit)| CopiedShard {
             slot: Slot::of_key(&[digit]),
-            primary: Address::local(port),
+            primary: local(port),
             history: History {
                 replid: ReplId::parse(&[digit; 40]).unwrap(),
                 keys: 100,
@@ -134,7 +138,7 @@ mod tests {
             let primaries = (1..).zip(primaries).map(|(port, (digit, keys))| {
                 let id = digit.repeat(40);
                 let info = format!("master_replid:{id}\r\ndb0:keys={keys}");
-                (Address::local(port).into(), Info::new(info))
+                (local(port), Info::new(info))
             });
             check_gone(&shards, &Vec::from_iter(primaries), Scope::OnlyDb0).is_ok()
         };

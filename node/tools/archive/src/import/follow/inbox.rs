@@ -1,4 +1,4 @@
-//! The events of one shard that wait to be replayed. Performs no I/O.
+//! The events of one shard that wait to be replayed.
 //!
 //! A primary deletes the keys of a slot that has moved away, and its stream shows no difference to
 //! a client's deletion. A deletion therefore waits here for the next *mark*, which lists the slots
@@ -7,14 +7,14 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use shoal_archive::Mark;
-use shoal_archive::command::{is_client_write, is_deletion};
-use shoal_archive::piece::{PIECE_LEN, Splitter};
 use shoal_capture::{Change, Command};
 
 use super::key::Key;
 use super::replay::Content;
 use super::sampler::content_of;
+use crate::command::{is_client_write, is_deletion};
+use crate::mark::Mark;
+use crate::piece::{PIECE_LEN, Splitter};
 
 /// The size in bytes at which an inbox is full.
 const SIZE_MAX: usize = 8 << 20;
@@ -51,7 +51,8 @@ impl Inbox {
         }
     }
 
-    pub(super) fn push_change(&mut self, change: Change) {
+    /// Adds a change at the Unix time `now`, in milliseconds.
+    pub(super) fn push_change(&mut self, change: Change, now: i64) {
         match change {
             Change::KeyPart {
                 db,
@@ -62,7 +63,7 @@ impl Inbox {
             } => {
                 let (key, expires) = (Key { db, name }, expire_at.map(|at| at.0));
                 if let Some(whole) = self.splitter.push(value, is_last) {
-                    return self.push(Event::SnapshotKey(key, content_of(&whole, expires)));
+                    return self.push(Event::SnapshotKey(key, content_of(&whole, expires, now)));
                 }
                 while let Some(piece) = self.splitter.pop() {
                     self.push(Event::SnapshotKey(

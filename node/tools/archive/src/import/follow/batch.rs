@@ -1,18 +1,17 @@
 //! The commands that are sent to the target in one pipeline, and the meaning of their replies.
 
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use shoal_archive::import::{TTL_SLACK_MS, explain_rejection, is_same};
-use shoal_archive::piece::{PIECE_LEN, Piece};
-use shoal_archive::writer::{Command, Entry, Refusal, is_forbidden};
+use shoal_keyspace::Extensions;
 use shoal_resp::Frame;
 
 use super::key::Key;
 use super::ranges::Range;
 use super::spooled::Spooled;
-use crate::extensions::extensions;
-use crate::import::source::now_ms;
+use crate::import::{TTL_SLACK_MS, explain_rejection, is_same};
+use crate::piece::{PIECE_LEN, Piece};
+use crate::writer::{Command, Entry, Refusal, is_forbidden};
 
 /// One command for the target.
 #[derive(Debug)]
@@ -96,16 +95,30 @@ impl Batch {
 /// The keys that are wrong in the target after the operations of a batch.
 #[derive(Debug, Default)]
 pub(super) struct Defects {
+    /// The extensions with which the values of modules are compared.
+    extensions: Extensions,
     pub(super) list: Vec<(Key, Defect)>,
-    keys: HashSet<Key>,
+    keys: BTreeSet<Key>,
 }
 
 impl Defects {
-    /// Handles the reply to the next operation.
+    pub(super) fn new(extensions: Extensions) -> Self {
+        Self {
+            extensions,
+            ..Self::default()
+        }
+    }
+
+    /// Handles the reply to the next operation, at the Unix time `now` in milliseconds.
     ///
     /// # Errors
     /// Returns an error reply that copying the key again cannot cure.
-    pub(super) fn check(&mut self, operation: &Operation, reply: &Frame) -> Result<(), String> {
+    pub(super) fn check(
+        &mut self,
+        operation: &Operation,
+        reply: &Frame,
+        now: i64,
+    ) -> Result<(), String> {
         let error = reply.as_error().map(String::from_utf8_lossy);
         let defect = match (&operation.purpose, error) {
             (Purpose::CompareLength(_) | Purpose::CompareRange(_), Some(error))
@@ -131,7 +144,7 @@ impl Defects {
             }
             (Purpose::RestoreSpooled(_), Some(error)) => Defect::Rejected(error.into_owned()),
             (_, Some(_)) => Defect::NotReplayed,
-            (_, None) if operation.matches(reply) => return Ok(()),
+            (_, None) if operation.matches(reply, now, &self.extensions) => return Ok(()),
             (_, None) => Defect::Differs,
         };
         self.add(Key::new(operation.db, operation.key_name()), defect);
@@ -187,10 +200,10 @@ impl Operation {
     }
 
     /// Returns `false` if the operation is a comparison and `reply` differs from the source.
-    fn matches(&self, reply: &Frame) -> bool {
+    fn matches(&self, reply: &Frame, now: i64, extensions: &Extensions) -> bool {
         match (&self.purpose, reply) {
             (Purpose::CompareValue(payload), Frame::Bulk(found)) => {
-                is_same(payload, found, now_ms(), extensions())
+                is_same(payload, found, now, extensions)
             }
             (Purpose::CompareRange(range), found) => range.matches(found),
             (Purpose::CompareLength(len), found) => found.as_integer() == Some(*len),
@@ -236,9 +249,9 @@ pub(super) mod tests {
     /// Returns the defects if the first operation gets `reply`, and the others succeed.
     fn defects(operations: &[Operation], reply: &Frame) -> Result<Vec<(Key, Defect)>, String> {
         let mut defects = Defects::default();
-        defects.check(&operations[0], reply)?;
+        defects.check(&operations[0], reply, 0)?;
         for operation in &operations[1..] {
-            defects.check(operation, &Frame::Integer(1))?;
+            defects.check(operation, &Frame::Integer(1), 0)?;
         }
         Ok(defects.list)
     }

@@ -4,16 +4,17 @@
 //! expire before a delayed `PERSIST` or `INCR` reaches it. A Shoal primary grants a lease, which
 //! ends with this process. On other primaries, the option `import-mode` is set.
 
+use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
-use shoal_slots::Address as NodeAddress;
-use tokio::time::Instant;
+use shoal_slots::{Address, Instant};
 
 use super::Stop;
 use super::mirror::{check, lost};
+use crate::connection::Connection;
 use crate::import::target::Target;
-use crate::remote::{Access, Address, Client, Failure};
+use crate::io::Io;
+use crate::link::{Link, LinkError};
 
 /// The duration of a lease. It exceeds the timeout of a request to a source that has stopped.
 const LEASE_MILLIS: &str = "120000";
@@ -23,11 +24,12 @@ const OPTION_ON: &[&str] = &["CONFIG", "SET", "import-mode", "yes"];
 const OPTION_OFF: &[&str] = &["CONFIG", "SET", "import-mode", "no"];
 
 pub(super) struct ImportMode {
+    io: Io,
     name: String,
     /// The primaries that have granted a lease.
-    leased: BTreeSet<NodeAddress>,
+    leased: BTreeSet<Address>,
     /// The primaries on which the option is set instead.
-    configured: BTreeSet<NodeAddress>,
+    configured: BTreeSet<Address>,
     renewed: Instant,
 }
 
@@ -35,15 +37,17 @@ impl ImportMode {
     /// Turns import mode on for all primaries, and adds them to `enabled`. `name` identifies this
     /// import.
     pub(super) async fn start(
+        io: &Io,
         target: &mut Target,
         name: &str,
         enabled: &mut EnabledNodes,
     ) -> Result<Self, Stop> {
         let mut mode = Self {
+            io: io.clone(),
             name: name.into(),
             leased: BTreeSet::new(),
             configured: BTreeSet::new(),
-            renewed: Instant::now(),
+            renewed: io.now(),
         };
         let acquire = lease("ACQUIRE", name, LEASE_MILLIS).map(str::as_bytes);
         for (primary, reply) in target.query_primaries(&acquire).await.map_err(lost)? {
@@ -64,7 +68,7 @@ impl ImportMode {
 
     /// Renews the leases. Fails if a primary has left import mode, and may have deleted keys.
     pub(super) async fn renew(&mut self, target: &mut Target) -> Result<(), Stop> {
-        self.renewed = Instant::now();
+        self.renewed = self.io.now();
         let ended = |(Stop::Fail(why) | Stop::Restart(why))| {
             Stop::Restart(format!("Import mode was interrupted ({why})"))
         };
@@ -78,7 +82,7 @@ impl ImportMode {
 
     /// Calls [`Self::renew`] if a renewal is due, for use during long operations.
     pub(super) async fn keep_alive(&mut self, target: &mut Target) -> Result<(), Stop> {
-        match self.renewed.elapsed() >= RENEWAL_INTERVAL {
+        match self.io.now() - self.renewed >= RENEWAL_INTERVAL {
             true => self.renew(target).await,
             false => Ok(()),
         }
@@ -101,16 +105,15 @@ impl ImportMode {
 
 /// The nodes on which import mode must still be turned off, each with whether the option was set.
 #[derive(Default)]
-pub(super) struct EnabledNodes(BTreeMap<NodeAddress, bool>);
+pub(super) struct EnabledNodes(BTreeMap<Address, bool>);
 
 impl EnabledNodes {
     /// Turns import mode off for the import `name`. Returns a warning for each node on which the
     /// option may still be on. A lease needs none, because it ends by itself.
-    pub(super) async fn end(&self, access: &Access, name: &str) -> Vec<String> {
+    pub(super) async fn end(&self, io: &Io, name: &str) -> Vec<String> {
         let mut warnings = Vec::new();
         for (node, has_option) in &self.0 {
-            let node = Address::from(node);
-            if let (Err(failure), true) = (end_on_node(access, &node, name).await, has_option) {
+            if let (Err(failure), true) = (end_on_node(io, node, name).await, has_option) {
                 warnings.push(format!(
                     "Cannot turn import-mode off on {node}: {failure}. If that node still runs, \
                      send it CONFIG SET import-mode no"
@@ -121,11 +124,13 @@ impl EnabledNodes {
     }
 }
 
-async fn end_on_node(access: &Access, node: &Address, name: &str) -> Result<(), Failure> {
-    let mut client = Client::connect(access, node).await?;
+async fn end_on_node(io: &Io, node: &Address, name: &str) -> Result<(), LinkError> {
+    let mut link = Connection::open(io, node);
     // A lease that this command does not end, ends with its connection.
-    let _ = client.query(&lease("RENEW", name, "0")).await;
-    client.query(OPTION_OFF).await.map(drop)
+    match link.request(&lease("RENEW", name, "0")).await {
+        Ok(_) | Err(LinkError::Refused(_)) => link.request(OPTION_OFF).await.map(drop),
+        Err(failure) => Err(failure),
+    }
 }
 
 const fn lease<'a>(action: &'a str, name: &'a str, millis: &'a str) -> [&'a str; 5] {
@@ -135,7 +140,7 @@ const fn lease<'a>(action: &'a str, name: &'a str, millis: &'a str) -> [&'a str;
 /// Sends a command to `nodes`, and checks the replies.
 async fn send(
     target: &mut Target,
-    nodes: impl IntoIterator<Item = &NodeAddress>,
+    nodes: impl IntoIterator<Item = &Address>,
     args: &[&str],
 ) -> Result<(), Stop> {
     let bytes = Vec::from_iter(args.iter().map(|arg| arg.as_bytes()));

@@ -1,6 +1,5 @@
 //! The handling of each class of commands.
 
-use shoal_keyspace::Extensions;
 use shoal_keyspace::extension::{Call, Error};
 
 use super::super::batch::tests::drain;

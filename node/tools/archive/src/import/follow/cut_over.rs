@@ -1,7 +1,7 @@
-//! Decides when clients may switch to the target. Performs no I/O.
+//! Decides when clients may switch to the target.
 
+use core::time::Duration;
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use shoal_capture::ReplId;
 use shoal_observer::Info;

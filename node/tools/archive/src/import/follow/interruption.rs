@@ -1,15 +1,16 @@
-//! Detects that a source primary postpones or refuses writes. Performs no I/O.
+//! Detects that a source primary postpones or refuses writes.
 //!
 //! The stream of such a primary is silent although its clients have not stopped. `CLIENT PAUSE` is
 //! no interruption, because operators use it to stop the writers for the cut-over. Postponed
 //! clients are therefore no evidence either: Redis does not report which pause has postponed them.
 
+use core::time::Duration;
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use shoal_archive::writer::Refusal;
 use shoal_observer::Info;
 use shoal_slots::Instant;
+
+use crate::writer::Refusal;
 
 /// The longest pause for `CLUSTER FAILOVER`, which a primary abandons after 5 seconds.
 const MANUAL_FAILOVER_PAUSE: Duration = Duration::from_secs(6);

@@ -1,24 +1,27 @@
 //! The target cluster while it follows the source.
 
+use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use bytes::Bytes;
-use shoal_archive::DatabaseMap;
-use shoal_archive::import::parse_scan_reply;
-use shoal_archive::piece::STAGING_PREFIX;
-use shoal_archive::writer::{Command, Conflict, Entry, Outcome};
+use shoal_keyspace::Extensions;
+use shoal_observer::reply::text_of;
 use shoal_resp::Frame;
 use shoal_slots::topology::parse_slots;
-use shoal_slots::{Address as NodeAddress, DatabaseSet, NodeId, SlotSet};
+use shoal_slots::{Address, DatabaseSet, NodeId, SlotSet};
 
-use super::Stop;
 use super::batch::{Batch, Defect, Defects, Operation, Purpose};
 use super::import_mode::{EnabledNodes, ImportMode};
 use super::key::Key;
 use super::slots::Slots;
+use super::{Follower, Stop};
+use crate::DatabaseMap;
+use crate::import::scan::parse_scan_reply;
 use crate::import::target::Target;
-use crate::remote::{Address, Failure, text_of};
+use crate::io::Io;
+use crate::link::LinkError;
+use crate::piece::STAGING_PREFIX;
+use crate::writer::{Command, Conflict, Entry, Outcome};
 
 /// The start of the client name of every import that follows a source.
 pub(super) const NAME_PREFIX: &str = "shoal-import-";
@@ -28,9 +31,11 @@ const REPLICA_TIMEOUT: Duration = Duration::from_millis(500);
 const EXPIRY_TOLERANCE_MS: i64 = 2000;
 
 pub(super) struct Mirror {
+    io: Io,
     target: Target,
+    extensions: Extensions,
     /// The value of `--map-database`. All methods take and return the source's database numbers.
-    pub(super) databases: DatabaseMap,
+    databases: DatabaseMap,
     import_mode: ImportMode,
     /// The layout at the start. After a change, a scan or a migration may have missed keys.
     layout: Layout,
@@ -72,18 +77,16 @@ impl Layout {
 #[derive(Clone)]
 pub(super) struct TargetScan {
     /// The databases and primaries that remain. The last one is being scanned.
-    parts: Vec<(u32, NodeAddress)>,
+    parts: Vec<(u32, Address)>,
     cursor: Bytes,
 }
 
 impl Mirror {
-    /// Claims the cluster with the client name `name`, and turns `import-mode` on. Adds the nodes
-    /// that may have `import-mode` on to `enabled`.
-    pub(super) async fn open(
-        mut target: Target,
-        name: &str,
-        enabled: &mut EnabledNodes,
-    ) -> Result<Self, Stop> {
+    /// Claims the cluster with the follower's name, and turns `import-mode` on.
+    pub(super) async fn open(mut target: Target, follower: &mut Follower) -> Result<Self, Stop> {
+        let Follower {
+            io, name, enabled, ..
+        } = follower;
         // Each key is verified only once, so no failover may go unnoticed.
         for (node, info) in target.info("replication").await.map_err(lost)? {
             if info
@@ -97,11 +100,13 @@ impl Mirror {
         let layout = Layout::read(&mut target).await?;
         Self::claim(&mut target, name).await?;
         let mut mirror = Self {
-            import_mode: ImportMode::start(&mut target, name, enabled).await?,
+            import_mode: ImportMode::start(io, &mut target, name, enabled).await?,
+            io: io.clone(),
+            extensions: follower.extensions.clone(),
             target,
             layout,
             has_staged: true,
-            databases: DatabaseMap::default(),
+            databases: follower.databases.clone(),
         };
         // The writer detects the losses and evictions that follow its first check.
         mirror.check_unchanged().await?;
@@ -141,19 +146,6 @@ impl Mirror {
         Ok(())
     }
 
-    pub(super) const fn report_waits(&mut self, print: fn(&str)) {
-        self.target.notify = print;
-    }
-
-    pub(super) fn members(&self) -> Vec<Address> {
-        self.target
-            .writer()
-            .members()
-            .iter()
-            .map(Address::from)
-            .collect()
-    }
-
     /// Returns the unsharded databases, by the target's numbers.
     pub(super) const fn unsharded(&self) -> DatabaseSet {
         self.layout.unsharded
@@ -161,7 +153,7 @@ impl Mirror {
 
     /// Executes and empties `batch`. Returns the keys that are wrong afterwards.
     pub(super) async fn apply(&mut self, batch: &mut Batch) -> Result<Vec<(Key, Defect)>, Stop> {
-        let mut defects = Defects::default();
+        let mut defects = Defects::new(self.extensions.clone());
         for run in batch.runs() {
             let db = self.target_of(run[0].db)?;
             let replies = if run[0].is_large() {
@@ -180,8 +172,9 @@ impl Mirror {
                     .run(async |it| it.execute(&commands).await)
                     .await?
             };
+            let now = self.io.unix().0;
             for (operation, reply) in run.iter().zip(&replies) {
-                defects.check(operation, reply).map_err(refused)?;
+                defects.check(operation, reply, now).map_err(refused)?;
             }
         }
         batch.clear();
@@ -194,7 +187,8 @@ impl Mirror {
         };
         let unreadable = |error| format!("Cannot read a temporary file: {error}");
         let mut outcome = Outcome::Pending;
-        for piece in value.pieces().map_err(unreadable)? {
+        let mut pieces = value.pieces();
+        while let Some(piece) = pieces.next().await.map_err(unreadable)? {
             let payload = match piece {
                 Ok(payload) => payload,
                 Err(why) => return Ok(Outcome::Rejected(why)),
@@ -229,7 +223,7 @@ impl Mirror {
     ) -> Result<(), Stop> {
         let Some(shard) = shard.filter(|it| !it.followed().is_full()) else {
             for db in self.databases(db).await? {
-                for primary in self.target.writer().primaries() {
+                for primary in self.target.writer.primaries() {
                     self.call(&primary, db, &[b"FLUSHDB", b"ASYNC"]).await?;
                 }
             }
@@ -267,7 +261,7 @@ impl Mirror {
             // The database may be unsharded in one of the clusters, so any primary can have its keys.
             let primaries = self
                 .target
-                .writer()
+                .writer
                 .primaries()
                 .into_iter()
                 .filter(|_| !slots.is_empty());
@@ -352,7 +346,7 @@ impl Mirror {
     /// Deletes the values of interrupted snapshots, and waits briefly until all connected replicas
     /// have the data. Returns one that does not. No snapshot may be in progress.
     pub(super) async fn await_replicas(&mut self) -> Result<Option<String>, Stop> {
-        if std::mem::take(&mut self.has_staged) {
+        if core::mem::take(&mut self.has_staged) {
             self.target.run(async |it| it.sweep().await).await?;
         }
         Ok(self
@@ -394,12 +388,7 @@ impl Mirror {
         self.databases.target_of(db).map_err(|it| it.to_string())
     }
 
-    async fn call(
-        &mut self,
-        primary: &NodeAddress,
-        db: u32,
-        args: &[&[u8]],
-    ) -> Result<Frame, Stop> {
+    async fn call(&mut self, primary: &Address, db: u32, args: &[&[u8]]) -> Result<Frame, Stop> {
         let db = self.target_of(db)?;
         let reply = self
             .target
@@ -437,6 +426,6 @@ pub(super) fn lost(cause: impl ToString) -> Stop {
 
 /// Fails if `reply`, the reply to `command`, is an error.
 pub(super) fn check(reply: &Frame, command: &str) -> Result<(), Stop> {
-    Ok(Failure::check(reply)
+    Ok(LinkError::check(reply)
         .map_err(|failure| format!("The cluster refused {command}: {failure}"))?)
 }

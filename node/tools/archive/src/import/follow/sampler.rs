@@ -1,38 +1,42 @@
 //! The client connection to a source primary, which reads keys together with replication offsets.
 
 use std::collections::VecDeque;
-use std::io::Write;
 
 use bytes::Bytes;
-use shoal_archive::import::{
-    Budget, Keyspace, PAYLOAD_MAX, Scan, TOO_LONG, convert_payload, expires_in, free_memory,
-    predates_functions, reported_databases, write_payload,
-};
-use shoal_archive::slot_map;
-use shoal_archive::writer::{Refusal, is_forbidden};
 use shoal_observer::Info;
+use shoal_observer::reply::text_of;
 use shoal_rdb::{Family, VERSION_MAX, Value};
 use shoal_resp::{Frame, write_command};
-use shoal_slots::SlotSet;
+use shoal_slots::{Address, SlotSet};
 
 use super::cut_over::Checkpoint;
 use super::key::Key;
 use super::ranges::Ranges;
 use super::replay::{Content, Replay, Sample, Scope};
 use super::spooled::Spooled;
-use crate::import::source::{now_ms, slots_of};
-use crate::remote::{Access, Address, Client, Failure, encode};
+use crate::connection::Connection;
+use crate::import::entry::{expires_in, write_payload};
+use crate::import::info::{free_memory, predates_functions};
+use crate::import::keyspace::{Keyspace, reported_databases};
+use crate::import::scan::{Budget, Scan};
+use crate::import::servers::slots_of;
+use crate::import::source::{PAYLOAD_MAX, TOO_LONG, convert_payload};
+use crate::io::Io;
+use crate::link::{Link, LinkError, encode};
+use crate::probe::slot_map;
+use crate::writer::{Refusal, is_forbidden};
 
 /// The number of replies to the transaction that reads one sample.
 const REPLIES: usize = 5;
-/// The memory usage above which a value is compared in ranges, and copied through a file.
+/// The memory usage above which a value is compared in ranges, and copied through temporary storage.
 const WHOLE_SIZE_MAX: u64 = 8 << 20;
 
 pub(super) struct Sampler {
-    access: Access,
+    /// The handle for the source.
+    io: Io,
     pub(super) address: Address,
     /// The connection and its selected database.
-    connection: Option<(Client, u32)>,
+    connection: Option<(Connection, u32)>,
     budget: Budget,
     /// Whether the server has `PEXPIRETIME`. `None` until its `INFO` has been read.
     has_expire_time: Option<bool>,
@@ -65,9 +69,9 @@ impl SourceScan {
 }
 
 impl Sampler {
-    pub(super) fn new(access: Access, address: Address) -> Self {
+    pub(super) fn new(io: Io, address: Address) -> Self {
         Self {
-            access,
+            io,
             address,
             connection: None,
             budget: Budget::SMALLEST,
@@ -79,7 +83,7 @@ impl Sampler {
     }
 
     pub(super) fn set_primary(&mut self, address: Address) {
-        *self = Self::new(self.access.clone(), address);
+        *self = Self::new(self.io.clone(), address);
     }
 
     pub(super) fn restart_verification(&mut self) {
@@ -88,7 +92,7 @@ impl Sampler {
 
     /// Restarts the verification with `DUMP` for large values. Returns `false` if it already uses that.
     pub(super) fn verify_with_dumps(&mut self) -> bool {
-        let is_new = !std::mem::replace(&mut self.uses_dumps, true);
+        let is_new = !core::mem::replace(&mut self.uses_dumps, true);
         if is_new {
             self.restart_verification();
         }
@@ -105,8 +109,8 @@ impl Sampler {
                 .is_some_and(VecDeque::is_empty)
     }
 
-    pub(super) async fn info(&mut self) -> Result<Info, Failure> {
-        let (mut client, db) = self.take_connection().await?;
+    pub(super) async fn info(&mut self) -> Result<Info, LinkError> {
+        let (mut client, db) = self.take_connection();
         let info = client.info(&["INFO"]).await?;
         self.connection = Some((client, db));
         self.budget.free = free_memory(&info);
@@ -116,10 +120,10 @@ impl Sampler {
     }
 
     /// Returns the reply to `CLUSTER INFO`, which is empty if the source denies the command.
-    pub(super) async fn cluster_info(&mut self) -> Result<Info, Failure> {
-        let (mut client, db) = self.take_connection().await?;
+    pub(super) async fn cluster_info(&mut self) -> Result<Info, LinkError> {
+        let (mut client, db) = self.take_connection();
         let info = match client.info(&["CLUSTER", "INFO"]).await {
-            Err(Failure::Refused(_)) => Info::default(),
+            Err(LinkError::Refused(_)) => Info::default(),
             info => info?,
         };
         self.connection = Some((client, db));
@@ -127,16 +131,16 @@ impl Sampler {
     }
 
     /// Returns the slots that the primary serves now.
-    pub(super) async fn slots(&mut self) -> Result<SlotSet, Failure> {
-        let (mut client, db) = self.take_connection().await?;
+    pub(super) async fn slots(&mut self) -> Result<SlotSet, LinkError> {
+        let (mut client, db) = self.take_connection();
         let map = slot_map(&mut client, &self.address.host).await;
-        let map = map.map_err(|error| Failure::Unreachable(error.to_string()))?;
+        let map = map.map_err(|error| LinkError::Unreachable(error.to_string()))?;
         self.connection = Some((client, db));
         Ok(slots_of(&map, &self.address))
     }
 
     /// Returns the primary's current offset in the stream of `replay`.
-    pub(super) async fn offset(&mut self, replay: &Replay) -> Result<u64, Failure> {
+    pub(super) async fn offset(&mut self, replay: &Replay) -> Result<u64, LinkError> {
         offset_in(&self.info().await?, replay)
     }
 
@@ -145,14 +149,14 @@ impl Sampler {
         &mut self,
         db: u32,
         names: Vec<Bytes>,
-    ) -> Result<Vec<Bytes>, Failure> {
+    ) -> Result<Vec<Bytes>, LinkError> {
         let (mut client, mut request) = (self.select(db).await?, Vec::new());
         for name in &names {
             write_command(&mut request, &[self.expiry_command(), name]);
         }
         let replies = client.exchange(&request, names.len()).await?;
         self.connection = Some((client, db));
-        replies.iter().try_for_each(Failure::check)?;
+        replies.iter().try_for_each(LinkError::check)?;
         let missing = names
             .into_iter()
             .zip(replies)
@@ -161,16 +165,16 @@ impl Sampler {
     }
 
     /// Returns the source's list of the keys of a command.
-    pub(super) async fn keys_of(&mut self, args: &[Bytes]) -> Result<Vec<Bytes>, Failure> {
+    pub(super) async fn keys_of(&mut self, args: &[Bytes]) -> Result<Vec<Bytes>, LinkError> {
         let request = [&["COMMAND".into(), "GETKEYS".into()], args].concat();
-        let (mut client, db) = self.take_connection().await?;
+        let (mut client, db) = self.take_connection();
         let replies = client.exchange(&encode(&request), 1).await?;
         self.connection = Some((client, db));
-        replies.iter().try_for_each(Failure::check)?;
+        replies.iter().try_for_each(LinkError::check)?;
         let name = |frame: &Frame| frame.as_bytes().map(Bytes::copy_from_slice);
         let names = replies.first().and_then(Frame::as_items);
         let names = names.and_then(|names| names.iter().map(name).collect());
-        names.ok_or_else(|| Failure::Refused("unexpected reply to COMMAND GETKEYS".into()))
+        names.ok_or_else(|| LinkError::Refused("unexpected reply to COMMAND GETKEYS".into()))
     }
 
     /// Reads samples of `names`, or of as many of them as fit into about `bytes_max` bytes.
@@ -180,7 +184,7 @@ impl Sampler {
         names: Vec<Bytes>,
         bytes_max: usize,
         replay: &Replay,
-    ) -> Result<Vec<Sample>, Failure> {
+    ) -> Result<Vec<Sample>, LinkError> {
         let mut client = self.select(db).await?;
         let mut scan = Scan::of_keys(&mut client, names, self.budget).await?;
         let (mut samples, mut bytes) = (Vec::new(), 0);
@@ -213,7 +217,7 @@ impl Sampler {
         &mut self,
         scope: Scope,
         replay: &Replay,
-    ) -> Result<Vec<Sample>, Failure> {
+    ) -> Result<Vec<Sample>, LinkError> {
         if let Some(mut ranges) = self.ranges.take()
             && let Some(args) = ranges.request()
             && replay.slots().follows(ranges.key.db, &ranges.key.name)
@@ -254,10 +258,11 @@ impl Sampler {
         scan: &mut SourceScan,
         scope: Scope,
         select: impl Fn(u32, &[u8]) -> bool,
-    ) -> Result<Option<(u32, Vec<Bytes>)>, Failure> {
+    ) -> Result<Option<(u32, Vec<Bytes>)>, LinkError> {
         if scan.databases.is_none() {
-            let mut client = Client::connect(&self.access, &self.address).await?;
-            let reported = reported_databases(&client.query(&["INFO", "keyspace"]).await?);
+            let mut client = Connection::open(&self.io, &self.address);
+            let reported =
+                reported_databases(&text_of(&client.request(&["INFO", "keyspace"]).await?));
             let found = Keyspace::search(client, reported.as_deref()).await?;
             let databases = found.counts.into_keys();
             scan.databases = Some(databases.filter(|db| scope.includes(*db)).collect());
@@ -287,20 +292,18 @@ impl Sampler {
     }
 
     /// Takes the connection out of `self`, so that it is closed if a request fails.
-    async fn take_connection(&mut self) -> Result<(Client, u32), Failure> {
-        match self.connection.take() {
-            Some(connection) => Ok(connection),
-            None => Ok((Client::connect(&self.access, &self.address).await?, 0)),
-        }
+    fn take_connection(&mut self) -> (Connection, u32) {
+        let open = || (Connection::open(&self.io, &self.address), 0);
+        self.connection.take().unwrap_or_else(open)
     }
 
-    async fn select(&mut self, db: u32) -> Result<Client, Failure> {
+    async fn select(&mut self, db: u32) -> Result<Connection, LinkError> {
         if self.connection.is_none() || self.has_expire_time.is_none() {
             self.info().await?;
         }
-        let (mut client, selected) = self.take_connection().await?;
+        let (mut client, selected) = self.take_connection();
         if selected != db {
-            client.query(&["SELECT", &db.to_string()]).await?;
+            client.request(&["SELECT", &db.to_string()]).await?;
         }
         Ok(client)
     }
@@ -311,7 +314,7 @@ impl Sampler {
         ranges: &mut Ranges,
         args: &[Bytes],
         replay: &Replay,
-    ) -> Result<Vec<Sample>, Failure> {
+    ) -> Result<Vec<Sample>, LinkError> {
         let key = ranges.key.clone();
         let mut client = self.select(key.db).await?;
         let frames = client
@@ -325,11 +328,11 @@ impl Sampler {
             .find(|it| it.as_error().is_some());
         let reply = error.or(results.last()).ok_or_else(replaced)?;
         let mut samples = Vec::new();
-        if let Err(Failure::Refused(text)) = Failure::check(reply) {
+        if let Err(LinkError::Refused(text)) = LinkError::check(reply) {
             // A source can lack the memory for one large element for good.
             let refusal = Refusal::of(text.as_bytes());
             if refusal.may_pass() && refusal != Refusal::Full {
-                return Err(Failure::Refused(text));
+                return Err(LinkError::Refused(text));
             } else if is_forbidden(&text)
                 && (args[0] != "HPEXPIRETIME" || refusal == Refusal::Denied)
             {
@@ -355,17 +358,14 @@ impl Sampler {
         Ok(samples)
     }
 
-    /// Reads a value into a temporary file. Returns `None` if the source has not sent one, or the
-    /// file cannot be written.
+    /// Reads a value into temporary storage. Returns `None` if the source has not sent one, or it
+    /// cannot be stored.
     async fn read_spooled(
         &self,
-        client: &mut Client,
+        client: &mut Connection,
         key: Key,
         replay: &Replay,
-    ) -> Result<Option<Sample>, Failure> {
-        let Ok(mut file) = tempfile::tempfile() else {
-            return Ok(None);
-        };
+    ) -> Result<Option<Sample>, LinkError> {
         let request = self.transaction(&key.name, &[b"DUMP", &key.name[..]]);
         let queued = client.exchange(&request, REPLIES - 1).await?;
         let (mut results, mut len) = (Vec::new(), None);
@@ -378,16 +378,16 @@ impl Sampler {
         let Some(len) = len else {
             return client.exchange(&[], 1).await.map(|_| None);
         };
-        let mut is_written = true;
-        let write = |part: &[u8]| is_written = is_written && file.write_all(part).is_ok();
-        client.read_bulk(len, write).await?;
+        let spooled = Spooled::read(client, len).await?;
         offset_in(&client.info(&["INFO", "replication"]).await?, replay)?;
         let (offset, expires) = self.moment(&results).ok_or_else(replaced)?;
-        let content = Content::Spooled(Spooled { file, len, expires });
-        Ok(is_written.then_some(Sample {
-            key,
-            offset,
-            content,
+        Ok(spooled.map(|mut spooled| {
+            spooled.expires = expires;
+            Sample {
+                key,
+                offset,
+                content: Content::Spooled(spooled),
+            }
         }))
     }
 
@@ -405,12 +405,12 @@ impl Sampler {
     /// no memory to send, reads only the length if that is possible.
     async fn read_group(
         &self,
-        client: &mut Client,
+        client: &mut Connection,
         db: u32,
         names: Vec<Bytes>,
         is_large: bool,
         replay: &Replay,
-    ) -> Result<Vec<Sample>, Failure> {
+    ) -> Result<Vec<Sample>, LinkError> {
         if !is_large || names.len() != 1 {
             match self.read_pipeline(client, db, &names, "DUMP", replay).await {
                 Err(failure) if failure.is("OOM") && names.len() == 1 => {}
@@ -443,23 +443,23 @@ impl Sampler {
     /// Runs `command` for each key, in a transaction with `ROLE`, which returns the replication offset.
     async fn read_pipeline(
         &self,
-        client: &mut Client,
+        client: &mut Connection,
         db: u32,
         names: &[Bytes],
         command: &'static str,
         replay: &Replay,
-    ) -> Result<Vec<Sample>, Failure> {
+    ) -> Result<Vec<Sample>, LinkError> {
         let mut request = Vec::new();
         for name in names {
             request.extend(self.transaction(name, &[command.as_bytes(), name]));
         }
         let frames = client.exchange(&request, REPLIES * names.len()).await?;
-        frames.iter().try_for_each(Failure::check)?;
+        frames.iter().try_for_each(LinkError::check)?;
         offset_in(&client.info(&["INFO", "replication"]).await?, replay)?;
         let samples = names.iter().zip(frames.chunks(REPLIES));
         let samples = samples.map(|(name, frames)| {
             let results = frames.last().and_then(Frame::as_items).unwrap_or_default();
-            results.iter().try_for_each(Failure::check)?;
+            results.iter().try_for_each(LinkError::check)?;
             self.sample(Key::new(db, name), command, results)
                 .ok_or_else(replaced)
         });
@@ -474,7 +474,7 @@ impl Sampler {
         let offset = role.as_items()?.get(1)?.as_integer()?.try_into().ok()?;
         let expires = match self.has_expire_time == Some(true) {
             true => Some(*expiry).filter(|at| *at >= 0),
-            false => expires_in(*expiry, now_ms()),
+            false => expires_in(*expiry, self.io.unix().0),
         };
         Some((offset, expires))
     }
@@ -486,7 +486,7 @@ impl Sampler {
         let (offset, expires) = self.moment(results)?;
         let content = match value {
             Frame::Bulk(payload) => {
-                match convert_payload(payload, [VERSION_MAX, TIMED_HASH], now_ms()) {
+                match convert_payload(payload, [VERSION_MAX, TIMED_HASH], self.io.unix().0) {
                     Ok(payload) => Content::Value(payload, expires),
                     Err(why) => Content::Unsupported(why),
                 }
@@ -504,13 +504,13 @@ impl Sampler {
 }
 
 /// Returns the offset in a reply to `INFO`. Fails unless it refers to the stream of `replay`.
-fn offset_in(info: &Info, replay: &Replay) -> Result<u64, Failure> {
+fn offset_in(info: &Info, replay: &Replay) -> Result<u64, LinkError> {
     let checkpoint = Checkpoint::of(info).filter(|it| it.belongs_to(replay));
     checkpoint.map(|it| it.offset).ok_or_else(replaced)
 }
 
-fn replaced() -> Failure {
-    Failure::Unreachable("the primary has been replaced".into())
+fn replaced() -> LinkError {
+    LinkError::Unreachable("the primary has been replaced".into())
 }
 
 /// The RDB version for hashes with field TTLs. Only Shoal and Valkey have `import-mode`, and both
@@ -518,17 +518,17 @@ fn replaced() -> Failure {
 const TIMED_HASH: u16 = Family::Valkey.version_with_field_ttls();
 
 /// Converts a value of a snapshot.
-pub(super) fn content_of(value: &Value, expires: Option<i64>) -> Content {
-    payload_of(value).map_or_else(Content::Unsupported, |it| Content::Value(it, expires))
+pub(super) fn content_of(value: &Value, expires: Option<i64>, now: i64) -> Content {
+    payload_of(value, now).map_or_else(Content::Unsupported, |it| Content::Value(it, expires))
 }
 
 /// Returns the payload for the target, or the reason why there is none.
-pub(super) fn payload_of(value: &Value) -> Result<Bytes, String> {
+pub(super) fn payload_of(value: &Value, now: i64) -> Result<Bytes, String> {
     let version = match value {
         Value::TimedHash(_) => TIMED_HASH,
         _ => VERSION_MAX,
     };
-    match write_payload(value, version, now_ms()) {
+    match write_payload(value, version, now) {
         payload if payload.len() > PAYLOAD_MAX => Err(TOO_LONG.into()),
         payload => Ok(payload.into()),
     }

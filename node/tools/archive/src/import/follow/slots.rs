@@ -1,4 +1,4 @@
-//! The slots for which the target follows one shard of the source. Performs no I/O.
+//! The slots for which the target follows one shard of the source.
 //!
 //! The streams of two shards have no common order, so a slot follows at most one shard. The old
 //! owner *releases* a moving slot, which leaves its keys in the target as they are. The new owner
@@ -84,7 +84,7 @@ impl Slots {
     }
 
     pub(super) fn finish_copy(&mut self) {
-        let copied = std::mem::take(&mut self.copying);
+        let copied = core::mem::take(&mut self.copying);
         self.adopted.subtract(&copied);
         self.explained.subtract(&copied);
     }

@@ -1,12 +1,12 @@
-//! Verifies a large value range by range. Performs no I/O.
+//! Verifies a large value range by range.
 //!
 //! Each range is a sample with its own offset, so clients may keep writing to the value.
 
 use bytes::Bytes;
-use shoal_archive::piece::{PIECE_LEN, RangeReader};
 use shoal_resp::Frame;
 
 use super::key::Key;
+use crate::piece::{PIECE_LEN, RangeReader};
 
 /// A position in a value of the source.
 pub(super) struct Ranges {
