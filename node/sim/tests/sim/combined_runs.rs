@@ -61,6 +61,7 @@ const COVERED: &[&str] = &[
     "copy: replicas checked",
     "import: Failover",
     "import: Interruption",
+    "import: cut-over",
     "import: fault is reported",
     "import: keys of files",
     "import: keys of servers",

@@ -231,13 +231,11 @@ impl Target {
         key: &[u8],
         rest: &[&str],
     ) -> Result<(), SimError> {
-        let owner = self.owner_of(db, key);
-        let session = owner.and_then(|host| Session::open_in(&mut self.world, host, db, &[]));
-        let mut session = session.ok_or_else(|| SimError::Wrong("a key has no primary".into()))?;
         let args = [name.as_bytes(), key]
             .into_iter()
             .chain(rest.iter().map(|arg| arg.as_bytes()));
-        session.send(&mut self.world, &encode(&[words(args)]));
+        let session = self.send(db, key, words(args));
+        let mut session = session.ok_or_else(|| SimError::Wrong("a key has no primary".into()))?;
         let deadline = self.world.now() + TIMEOUT;
         let reply = loop {
             match session.poll_reply(&mut self.world) {
@@ -249,6 +247,14 @@ impl Target {
         session.disconnect(&mut self.world);
         ensure!(reply.as_error().is_none(), "{name} fails: {reply:?}");
         Ok(())
+    }
+
+    /// Sends a command to the primary of `key`, if there is one, without waiting for the reply.
+    pub(super) fn send(&mut self, db: usize, key: &[u8], args: Vec<Vec<u8>>) -> Option<Session> {
+        let owner = self.owner_of(db, key)?;
+        let session = Session::open_in(&mut self.world, owner, db, &[])?;
+        session.send(&mut self.world, &encode(&[args]));
+        Some(session)
     }
 
     fn owner_of(&self, db: usize, key: &[u8]) -> Option<HostId> {

@@ -1,5 +1,7 @@
 //! Runs the task of `shoal import`, kills it at random moments, and resumes it from its state files.
 
+mod follow;
+
 use core::time::Duration;
 use std::rc::Rc;
 
@@ -25,7 +27,8 @@ const IDLE_TIME: Duration = Duration::from_millis(300);
 const ROOM: u64 = 1 << 30;
 
 /// Imports the `backup` of `source` into a new cluster, and then `source` itself. Then changes the
-/// source, and repeats the import with `--replace`. After each success, both clusters must be equal.
+/// source, and repeats the import with `--replace`. Last, follows the source until a cut-over. After
+/// each success, both clusters must be equal.
 pub(super) fn check(
     cluster: &mut Cluster,
     source: &mut Target,
@@ -56,7 +59,7 @@ pub(super) fn check(
         import.change_source()?;
         import.complete(true)?;
     }
-    Ok(())
+    import.follow()
 }
 
 struct Import<'a> {
@@ -150,7 +153,7 @@ impl Import<'_> {
             HostId(0),
             format_args!("> import: replace {replace}, {incident:?}"),
         );
-        let mut process = self.start(replace);
+        let mut process = self.start(|config| config.replace = replace);
         let victim = Victim::of(&self.target)?;
         if incident
             .is_some_and(|incident| incident.fault == Fault::Failover && !incident.hits_source)
@@ -192,31 +195,46 @@ impl Import<'_> {
             let is_idle = now > last_step + IDLE_TIME;
             let is_due =
                 |incident: &mut Incident| incident.advance(reports, has_stepped) || is_idle;
-            let Some(Incident {
-                fault, hits_source, ..
-            }) = incident.take_if(is_due)
-            else {
+            let Some(incident) = incident.take_if(is_due) else {
                 continue;
             };
             // No tool can notice that the target loses its data after the last comparison.
             if process.result.is_some()
-                || matches!(fault, Fault::Restart | Fault::Eviction) && !is_in_pass
+                || matches!(incident.fault, Fault::Restart | Fault::Eviction) && !is_in_pass
             {
                 continue;
             }
-            let side = if hits_source { " in the source" } else { "" };
-            self.cluster
-                .record(HostId(0), &format!("import: {fault:?}{side}"));
-            if fault == Fault::Interruption {
+            self.inject(incident, &victim)?;
+            if incident.fault == Fault::Interruption {
                 break;
-            } else if hits_source {
-                self.has_source_moved |= fault == Fault::Failover;
-                Victim::of(self.source)?.inject(fault, self.source, self.cluster, self.draw)?;
-            } else {
-                victim.inject(fault, &mut self.target, self.cluster, self.draw)?;
             }
-            self.run_for(Duration::ZERO)?;
         }
+        self.finish(process, &victim)
+    }
+
+    /// Causes the fault of `incident`, unless it concerns the tool. `victim` is in the target.
+    fn inject(&mut self, incident: Incident, victim: &Victim) -> Result<(), SimError> {
+        let Incident {
+            fault, hits_source, ..
+        } = incident;
+        let side = if hits_source { " in the source" } else { "" };
+        self.cluster
+            .record(HostId(0), &format!("import: {fault:?}{side}"));
+        if hits_source {
+            self.has_source_moved |= fault == Fault::Failover;
+            Victim::of(self.source)?.inject(fault, self.source, self.cluster, self.draw)?;
+        } else {
+            victim.inject(fault, &mut self.target, self.cluster, self.draw)?;
+        }
+        self.run_for(Duration::ZERO)
+    }
+
+    /// Ends `process` and the faults of `victim`. Returns the result, or `None` if there is none yet.
+    fn finish(
+        &mut self,
+        process: ArchiveProcess,
+        victim: &Victim,
+    ) -> Result<Option<Result<(), Error>>, SimError> {
         let result = process.result.clone();
         if result == Some(Ok(())) {
             self.target.check_replicas()?;
@@ -229,10 +247,10 @@ impl Import<'_> {
         Ok(result)
     }
 
-    fn start(&mut self, replace: bool) -> ArchiveProcess {
+    fn start(&mut self, configure: impl FnOnce(&mut ImportConfig)) -> ArchiveProcess {
         let node = ArchiveProcess::address(HostId(0));
         let mut config = ImportConfig::new(node.clone());
-        config.replace = replace;
+        configure(&mut config);
         config.extensions = self.cluster.setup.extensions.clone();
         let input = match self.backup {
             Some(backup) => Input::Files(backup.files(self.draw.pick(&[5, 40]))),
