@@ -12,6 +12,7 @@ use shoal_resp::{Frame, write_command};
 use shoal_slots::Address;
 
 use super::Import;
+use super::copied_keys::CopiedKeys;
 use super::entry::Entry;
 use super::plan::Existing;
 use super::report::plural;
@@ -29,11 +30,10 @@ const KEYS: usize = 1000;
 impl Import {
     pub(super) fn record_copies<'a>(
         &self,
-        entries: impl Iterator<Item = &'a Entry>,
+        entries: impl Iterator<Item = &'a Entry> + Clone,
     ) -> Result<(), String> {
-        self.copies
-            .as_ref()
-            .map_or(Ok(()), |list| list.append(entries))
+        let mut lists = self.copies.iter().chain(&self.remaining_copies);
+        lists.try_for_each(|list| list.append(entries.clone()))
     }
 
     /// Fails if `source` had lost the originals of listed keys when it was opened or rewound.
@@ -53,12 +53,12 @@ impl Import {
     }
 
     /// Deletes the listed keys that the source no longer has, if existing keys may be overwritten.
-    /// Returns `false` if the target may have lost the deletions. The keys then stay listed.
-    pub(super) async fn remove_deleted(&mut self, source: &Source) -> Result<bool, String> {
+    /// They stay listed until [`Self::forget_deleted`].
+    pub(super) async fn remove_deleted(&mut self, source: &Source) -> Result<(), String> {
         let (Some((servers, io)), Some(list), Existing::Replace) =
             (source.servers(), &self.copies, self.existing)
         else {
-            return Ok(true);
+            return Ok(());
         };
         let mut listed = list.read()?.peekable();
         if !servers.has_keys() && listed.peek().is_some() {
@@ -76,13 +76,12 @@ impl Import {
             servers,
             links: BTreeMap::new(),
         };
-        let (mut removed, mut has_deletions) = (0, false);
+        let mut removed = 0;
         while listed.peek().is_some() {
             let entries = listed.by_ref().take(KEYS).collect::<Result<_, _>>()?;
             let (present, deleted) = lookup.partition(entries).await?;
             kept.append(present.iter())?;
             let unlink = |db, key: &Bytes| [Command::new(db, key, &[&b"UNLINK"[..], key])];
-            has_deletions |= !deleted.is_empty();
             for reply in self.query(&deleted, unlink).await? {
                 LinkError::check(&reply).map_err(|it| format!("Cannot delete a key: {it}"))?;
                 removed += u64::from(reply == Frame::Integer(1));
@@ -95,11 +94,16 @@ impl Import {
             self.io
                 .notice(format!("Removed {keys} that the source has deleted"));
         }
-        let is_safe = !has_deletions || self.confirm().await?;
-        if is_safe {
-            kept.commit()?;
-        }
-        Ok(is_safe)
+        self.remaining_copies = Some(kept);
+        Ok(())
+    }
+
+    /// Removes the deleted keys from the list. The target must have lost no write since
+    /// [`Self::remove_deleted`], because no comparison finds a key that a failover has brought back.
+    pub(super) fn forget_deleted(&mut self) -> Result<(), String> {
+        self.remaining_copies
+            .take()
+            .map_or(Ok(()), CopiedKeys::commit)
     }
 }
 

@@ -210,6 +210,7 @@ impl Import {
             existing,
             names: None,
             copies: None,
+            remaining_copies: None,
             refused: CopyErrors::default(),
         })
     }
@@ -255,17 +256,17 @@ impl Import {
         }
         // Repeat these steps until the target has kept its primaries throughout.
         let (libraries, last) = loop {
-            if self.remove_deleted(&source).await? {
-                let libraries = self.copy_functions(&source).await?;
-                if let Some(last) = self.converge(&mut source).await? {
-                    break (libraries, last);
-                }
+            self.remove_deleted(&source).await?;
+            let libraries = self.copy_functions(&source).await?;
+            if let Some(last) = self.converge(&mut source).await? {
+                break (libraries, last);
             }
         };
         if self.journal.position != Some(Position::Done) || self.existing == Existing::Replace {
             // Any copy passes the comparison with a source that has restarted empty meanwhile.
             self.check_origin(&source)?;
         }
+        self.forget_deleted()?;
         self.journal.record(Position::Done)?;
 
         let evicted = source.evicted_keys().saturating_sub(evicted_before);
@@ -327,5 +328,7 @@ struct Import {
     names: Option<MergedNames>,
     /// The list of all keys that were copied. `None` if the source is a file.
     copies: Option<CopiedKeys>,
+    /// The same list without the keys that this run has deleted.
+    remaining_copies: Option<CopiedKeys>,
     refused: CopyErrors,
 }

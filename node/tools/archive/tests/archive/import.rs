@@ -24,6 +24,15 @@ fn import(storage: &Rc<MemoryStorage>, replace: bool) -> ArchiveProcess {
     ArchiveProcess::new(task, seed)
 }
 
+/// Runs an import, which must succeed.
+fn finish(mut process: ArchiveProcess, world: &mut World) {
+    while process.result.is_none() {
+        process.step(world, &mut MemoryStore::default());
+        world.run_for(TICK).unwrap();
+    }
+    assert_eq!(process.result, Some(Ok(())));
+}
+
 fn target_keys(world: &World) -> usize {
     world.data(TARGET).unwrap().keyspace().total_keys()
 }
@@ -49,12 +58,7 @@ fn import_killed_before_the_reply_to_a_write_later_removes_that_key() {
     assert_eq!(target_keys(&world), 3);
 
     world.command(SOURCE, &["DEL", "deleted", "own"]);
-    let mut second = import(&storage, true);
-    while second.result.is_none() {
-        second.step(&mut world, &mut store);
-        world.run_for(TICK).unwrap();
-    }
-    assert_eq!(second.result, Some(Ok(())));
+    finish(import(&storage, true), &mut world);
     for (key, exists) in [
         ("deleted", b":0\r\n"),
         ("stays", b":1\r\n"),
@@ -66,4 +70,35 @@ fn import_killed_before_the_reply_to_a_write_later_removes_that_key() {
             "{key}"
         );
     }
+}
+
+#[test]
+fn deletion_that_the_target_loses_during_the_comparison_is_repeated() {
+    let mut world = start(2, 0, "");
+    let mut store = MemoryStore::default();
+    let storage = Rc::new(MemoryStorage::default());
+    world.command(SOURCE, &["MSET", "deleted", "1", "stays", "1"]);
+    finish(import(&storage, false), &mut world);
+    world.command(TARGET, &["SAVE"]);
+    world.command(SOURCE, &["DEL", "deleted"]);
+
+    let mut second = import(&storage, true);
+    let mut is_comparing = false;
+    while !is_comparing {
+        assert_eq!(second.result, None);
+        // Only the comparison reads a TTL and a value from the target.
+        second.step_until_applied(&mut world, &mut store, &mut |_, host, bytes| {
+            is_comparing |= host == TARGET && bytes.starts_with(b":-1\r\n$");
+            !is_comparing || host == SOURCE
+        });
+        world.run_for(TICK).unwrap();
+    }
+    assert_eq!(target_keys(&world), 1);
+    world.lose_power(TARGET);
+    world.restart(TARGET).unwrap();
+    world.run_for(TICK).unwrap();
+    assert_eq!(target_keys(&world), 2);
+
+    finish(second, &mut world);
+    assert_eq!(target_keys(&world), 1);
 }
