@@ -26,13 +26,14 @@ mod layout;
 use std::path::Path;
 
 pub use arbitrary;
-// Two targets include files of shoal-tools, which look for these modules in the crate root.
 use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64;
+// Two targets include private files of other crates, which look for these items in the crate root.
 #[cfg(feature = "node")]
 use {
     backup_formats::store,
-    import_follow::{extensions, import},
+    import_follow::import,
+    shoal_archive::{DatabaseMap, Error, command, piece, writer},
 };
 
 /// Replaces libFuzzer's macro, defining the target as a plain function without a C entry point.
