@@ -172,3 +172,11 @@ pub(super) fn claimed_slots(world: &World, host: HostId) -> SlotSet {
 pub(super) fn moving_slots(gossip: &Gossip) -> impl Iterator<Item = Slot> {
     gossip.migrating().chain(gossip.importing()).map(|it| it.0)
 }
+
+/// Returns whether two nodes are running, and `host` does not know `other`.
+pub(super) fn has_forgotten(world: &World, host: HostId, other: HostId) -> bool {
+    let (Some(gossip), Some(other)) = (world.gossip(host), world.gossip(other)) else {
+        return false;
+    };
+    gossip.node(&other.my_id()).is_none()
+}

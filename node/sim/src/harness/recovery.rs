@@ -11,7 +11,7 @@ use super::cluster::{Cluster, TIMEOUT};
 use super::fault::repair_all;
 use super::known::Excuse;
 use super::layout::Stage;
-use super::machine::{is_primary, primary_id};
+use super::machine::{has_forgotten, is_primary, primary_id};
 use super::run::Run;
 use super::setup::Caution;
 use super::{checks, set_aside, target};
@@ -334,7 +334,11 @@ fn promote_if_lost(cluster: &mut Cluster, host: HostId) -> bool {
     let primary = primary_id(&cluster.world, host);
     let slots = primary.and_then(|id| Some(cluster.world.gossip(host)?.slots_of(&id)));
     let slots = slots.unwrap_or_default();
-    if is_led || slots.is_empty() || !cluster.proven_members(host).is_empty() {
+    if is_led
+        || is_removed(cluster, host)
+        || slots.is_empty()
+        || !cluster.proven_members(host).is_empty()
+    {
         return false;
     }
     let command = match cluster.setup.is_synchronous() {
@@ -356,6 +360,17 @@ fn promote_if_lost(cluster: &mut Cluster, host: HostId) -> bool {
         cluster.abandoned.union_with(&slots);
     }
     is_accepted
+}
+
+/// Returns whether `host` knows other replicas of its primary, all of which have forgotten it.
+fn is_removed(cluster: &Cluster, host: HostId) -> bool {
+    let world = &cluster.world;
+    let siblings = cluster.hosts_where(|other, _| {
+        other != host
+            && primary_id(world, other) == primary_id(world, host)
+            && !has_forgotten(world, host, other)
+    });
+    !siblings.is_empty() && (siblings.iter()).all(|sibling| has_forgotten(world, *sibling, host))
 }
 
 /// Returns whether a replica starts no election because it has no copy. Without management and an AOF,

@@ -15,7 +15,7 @@ use shoal_simworld::World;
 use shoal_slots::{ClusterState, Epoch, ReplOffset, Role, ShardId, SlotSet};
 
 use super::known::Excuse;
-use super::machine::Machine;
+use super::machine::{Machine, has_forgotten};
 use super::setup::Setup;
 
 /// The time within which a replica rewrites its AOF after a full resync.
@@ -133,7 +133,7 @@ impl Succession {
         for index in (0..machines.len()).filter(|it| world.is_running(host(*it))) {
             if let Some(stopped_at) = self.nodes[index].stopped_at {
                 let undisturbed_since = stopped_at.saturating_sub(setup.node_timeout() * 2);
-                let since = self.newest_copy(machines, index, undisturbed_since);
+                let since = self.newest_copy(world, machines, index, undisturbed_since);
                 let slots = self.nodes[index].slots.clone();
                 rollbacks.extend(self.roll_back(slots, since, index, Vec::new(), Excuse::Restart));
             }
@@ -338,17 +338,20 @@ impl Succession {
     /// primary must give way to its replicas, if no other machine has had a fault since `undisturbed_since`.
     fn newest_copy(
         &self,
+        world: &World,
         machines: &[Machine],
         index: usize,
         undisturbed_since: Duration,
     ) -> Duration {
         let mut others = machines.iter().enumerate().filter(|it| it.0 != index);
         let is_undisturbed = others.all(|(_, it)| it.is_undisturbed_since(undisturbed_since));
-        let replicas = self
-            .nodes
-            .iter()
-            .filter(|it| is_undisturbed && it.primary == Some(index));
-        let replicated = replicas.map(|it| it.current_at).min();
+        // A removed node can keep replicating, but cannot take over.
+        let replicas = self.nodes.iter().enumerate().filter(|(replica, node)| {
+            is_undisturbed
+                && node.primary == Some(index)
+                && !has_forgotten(world, host(index), host(*replica))
+        });
+        let replicated = replicas.map(|(_, node)| node.current_at).min();
         self.nodes[index]
             .current_at
             .max(replicated.unwrap_or_default())
