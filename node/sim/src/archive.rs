@@ -3,6 +3,7 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
+use shoal_archive::import::ImportEvent;
 use shoal_archive::{
     Action, Address, ConnectionId, Error, Event, MemoryStore, Request, RequestId, StoreError, Task,
 };
@@ -224,6 +225,11 @@ impl ArchiveProcess {
                     .task
                     .handle_response(id, Ok(self.scratch.execute(request))),
                 Action::Event(Event::Progress { stage, .. }) => _ = self.stages.insert(stage),
+                // A driver can take any time to announce a cut-over.
+                Action::Event(event @ Event::Import(ImportEvent::Switched { .. })) => {
+                    self.events.push(event);
+                    break self.wake_at = Some(instant);
+                }
                 Action::Event(event) => self.events.push(event),
                 Action::Wait(time) => break self.wake_at = time,
                 Action::Finished(result) => break self.result = Some(result),

@@ -1,9 +1,9 @@
-//! The import between two standalone servers.
+//! The import between two servers.
 
 use std::rc::Rc;
 use std::time::Duration;
 
-use shoal_archive::import::{Answer, ImportConfig, Input, MemoryStorage, Start};
+use shoal_archive::import::{Answer, FollowConfig, ImportConfig, Input, MemoryStorage, Start};
 use shoal_archive::{MemoryStore, Task};
 use shoal_sim::{ArchiveProcess, HostId, World};
 
@@ -17,8 +17,11 @@ fn import(storage: &Rc<MemoryStorage>, replace: bool) -> ArchiveProcess {
     let mut config = ImportConfig::new(ArchiveProcess::address(TARGET));
     config.replace = replace;
     config.keep = !replace;
+    spawn(config, storage, replace.into())
+}
+
+fn spawn(config: ImportConfig, storage: &Rc<MemoryStorage>, seed: u64) -> ArchiveProcess {
     let input = Input::Node(ArchiveProcess::address(SOURCE));
-    let seed = replace.into();
     let mut task = Task::import(config, seed);
     task.answer(Answer::Source(Start::new(input, storage.clone())));
     ArchiveProcess::new(task, seed)
@@ -100,5 +103,35 @@ fn deletion_that_the_target_loses_during_the_comparison_is_repeated() {
     assert_eq!(target_keys(&world), 2);
 
     finish(second, &mut world);
+    assert_eq!(target_keys(&world), 1);
+}
+
+#[test]
+fn writer_that_resumes_while_the_target_stalls_postpones_the_cut_over() {
+    let mut world = start(2, 0, "cluster-enabled yes\nrepl-diskless-sync-delay 0\n");
+    // Each node is a cluster of its own.
+    world.allow_epoch_conflicts();
+    for host in [SOURCE, TARGET] {
+        world.command(host, &["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
+    }
+    world.run_for(Duration::from_secs(4)).unwrap();
+    let mut follow = FollowConfig::default();
+    follow.quiet_period = Duration::from_millis(200);
+    let mut config = ImportConfig::new(ArchiveProcess::address(TARGET));
+    config.follow = Some(follow);
+    let mut process = spawn(config, &Rc::default(), 0);
+    let run = |process: &mut ArchiveProcess, world: &mut World, ticks| {
+        for _ in 0..ticks {
+            process.step(world, &mut MemoryStore::default());
+            world.run_for(TICK).unwrap();
+        }
+    };
+    // The stall begins between two polls of the target, so that it hits the cut-over.
+    run(&mut process, &mut world, 350);
+    world.command(TARGET, &["CLIENT", "PAUSE", "800", "ALL"]);
+    process.task.answer(Answer::CutOver);
+    run(&mut process, &mut world, 50);
+    world.command(SOURCE, &["SET", "late", "1"]);
+    finish(process, &mut world);
     assert_eq!(target_keys(&world), 1);
 }

@@ -39,6 +39,8 @@ pub(super) struct Inbox {
     splitter: Splitter,
     /// The offset up to which the shard's slots are known.
     pub(super) confirmed: u64,
+    /// The offset up to which the stream has arrived.
+    pub(super) received: u64,
 }
 
 impl Inbox {
@@ -48,6 +50,7 @@ impl Inbox {
             size: 0,
             splitter: Splitter::new(PIECE_LEN),
             confirmed: 0,
+            received: 0,
         }
     }
 
@@ -90,6 +93,9 @@ impl Inbox {
     }
 
     pub(super) fn push(&mut self, event: Event) {
+        if let Event::Offset(offset) | Event::Transaction(_, offset) = event {
+            self.received = offset;
+        }
         let size = event.size();
         self.size += size;
         self.events.push_back((event, size));

@@ -24,7 +24,7 @@ use crate::import::answer::{confirmed_primary, newest_primary};
 use crate::import::event::ImportEvent;
 use crate::import::report::CopyErrors;
 use crate::import::servers::Servers;
-use crate::io::{Io, interruptible};
+use crate::io::{Io, interruptible, suspend};
 
 /// The [size](Batch::size) that one shard may add to a batch.
 const BATCH_SIZE: usize = 2 << 20;
@@ -463,9 +463,8 @@ impl<'a> Session<'a> {
         self.mirror.check_unchanged().await?;
         // The steps above can take seconds, in which a pause can begin or the writes can resume.
         self.probe().await?;
-        self.shards.receive()?;
-        let has_write = self.shards.iter().any(|it| it.inbox.has_client_write());
-        if !self.may_cut_over() || has_write && self.writes.waits_for_writers() {
+        let has_writers = self.writes.waits_for_writers() && self.may_have_unread_write().await?;
+        if has_writers || !self.may_cut_over() {
             return Ok(None);
         }
         let shards = (checkpoints.iter()).map(|(index, it)| (it, &self.shards[*index].replay));
@@ -478,12 +477,31 @@ impl<'a> Session<'a> {
         }
     }
 
+    /// Returns whether a client may have written before the last probe, and after the replay.
+    async fn may_have_unread_write(&mut self) -> Result<bool, Stop> {
+        let deadline = self.io.now() + DRAIN_TIMEOUT;
+        self.shards.receive()?;
+        // The reader pauses while the session is busy, so an empty inbox alone proves nothing.
+        while !self.shards.active().all(Shard::has_received_all) {
+            if self.io.now() >= deadline {
+                return Ok(true);
+            }
+            self.shards.wait(TICK).await?;
+        }
+        Ok(self
+            .shards
+            .iter()
+            .any(|shard| shard.inbox.has_client_write()))
+    }
+
     /// Releases the target to the clients, and checks that no more writes reach the source.
     async fn finish(&mut self, keys: u64) -> Result<String, Stop> {
         self.mirror.release(&mut self.follower.enabled).await?;
         self.follower.has_switched = true;
         let errors = self.errors();
         self.io.emit(ImportEvent::Switched { keys }.into());
+        // The period begins once the driver has told the user, which can take long.
+        suspend().await;
 
         let late = match self.count_late_writes().await {
             Ok(late) => late,

@@ -118,6 +118,11 @@ impl Shard {
         self.replay.lag(self.source_offset)
     }
 
+    /// Returns whether the stream has arrived up to the primary's offset at the last poll.
+    pub(super) const fn has_received_all(&self) -> bool {
+        self.inbox.received >= self.source_offset
+    }
+
     /// Returns whether every key has been compared since the last snapshot.
     pub(super) const fn is_verified(&self) -> bool {
         self.is_verified

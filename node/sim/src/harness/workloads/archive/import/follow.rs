@@ -14,6 +14,8 @@ use crate::archive::ArchiveProcess;
 use crate::harness::cluster::TIMEOUT;
 
 const QUIET_PERIOD: Duration = Duration::from_millis(200);
+/// A time that exceeds the period in which the tool watches for late writes.
+const ANNOUNCEMENT_DELAY: Duration = Duration::from_millis(1500);
 /// Writes that must be replayed exactly once, or replaced by a read. `K` is a key of the source, and
 /// `A` and `B` are other keys in its slot.
 const WRITES: [&str; 8] = [
@@ -32,6 +34,7 @@ const WRITES: [&str; 8] = [
 struct Progress {
     has_begun: bool,
     is_ready: bool,
+    has_switched: bool,
 }
 
 impl Import<'_> {
@@ -71,11 +74,11 @@ impl Import<'_> {
         while process.result.is_none() {
             let now = self.target.world.now();
             ensure!(now < deadline, "an import does not cut over");
-            if !process.step_import(&mut self.source.world, &mut self.target.world) {
-                let millis = if process.is_sending() { 1 } else { 10 };
-                self.run_for(Duration::from_millis(millis))?;
-            }
+            self.step(&mut process)?;
             self.read_events(&mut process, &mut progress);
+            if core::mem::take(&mut progress.has_switched) && self.draw.one_in(4) {
+                return self.check_late_write(process, &victim).map(|()| false);
+            }
             if writes_left > 0 && progress.has_begun && self.draw.one_in(10) {
                 writes_left -= 1;
                 let (db, key) = &keys[self.draw.below(keys.len() as u32) as usize];
@@ -106,11 +109,42 @@ impl Import<'_> {
         Ok(result == Some(Ok(())))
     }
 
+    /// Delays the announcement of the cut-over, and then writes to the source. The tool must fail.
+    fn check_late_write(
+        &mut self,
+        mut process: ArchiveProcess,
+        victim: &Victim,
+    ) -> Result<(), SimError> {
+        self.run_for(ANNOUNCEMENT_DELAY)?;
+        self.step(&mut process)?;
+        self.source.execute(0, "INCR", b"late", &[])?;
+        while process.result.is_none() {
+            self.step(&mut process)?;
+        }
+        let result = self.finish(process, victim)?;
+        ensure!(
+            matches!(result, Some(Err(_))),
+            "an import misses a write after its cut-over"
+        );
+        self.cluster.record(HostId(0), "import: late write");
+        Ok(())
+    }
+
+    /// Lets the tool take a step, or else lets time pass.
+    fn step(&mut self, process: &mut ArchiveProcess) -> Result<(), SimError> {
+        if process.step_import(&mut self.source.world, &mut self.target.world) {
+            return Ok(());
+        }
+        let millis = if process.is_sending() { 1 } else { 10 };
+        self.run_for(Duration::from_millis(millis))
+    }
+
     fn read_events(&mut self, process: &mut ArchiveProcess, progress: &mut Progress) {
         for event in process.events.drain(..) {
             match event {
                 Event::Import(ImportEvent::FollowingBegan) => progress.has_begun = true,
                 Event::Import(ImportEvent::Ready { .. }) => progress.is_ready = true,
+                Event::Import(ImportEvent::Switched { .. }) => progress.has_switched = true,
                 Event::Import(ImportEvent::Warning(text)) | Event::Notice(text) => self.note(&text),
                 _ => {}
             }
