@@ -6,7 +6,7 @@ use std::pin::pin;
 
 use serde_json::json;
 use shoal_archive::Event;
-use shoal_archive::import::{Answer, ImportEvent};
+use shoal_archive::import::ImportEvent;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::cut_over_record::CutOverRecord;
@@ -59,12 +59,12 @@ pub(super) async fn run(
             biased;
             () = &mut stopped, if !is_stopped => {
                 is_stopped = true;
-                runner.task().stop();
+                runner.stop();
                 continue;
             }
             () = &mut requested, if !is_requested => {
                 is_requested = true;
-                runner.task().answer(Answer::CutOver);
+                runner.request_cut_over();
                 continue;
             }
             event = runner.next() => event,

@@ -101,8 +101,14 @@ impl<'a> Runner<'a> {
         Ok(())
     }
 
-    pub(super) const fn task(&mut self) -> &mut Task {
-        &mut self.driver.task
+    pub(super) fn request_cut_over(&mut self) {
+        self.driver.task.answer(Answer::CutOver);
+    }
+
+    /// Makes a following import end, without waiting for the source's Sentinels.
+    pub(super) fn stop(&mut self) {
+        self.driver.task.stop();
+        self.unhandled = None;
     }
 
     /// Runs the task until its next event, which it answers or shows. Returns `None` at the end.

@@ -1,5 +1,6 @@
 //! The client connection to a source primary, which reads keys together with replication offsets.
 
+use core::time::Duration;
 use std::collections::VecDeque;
 
 use bytes::Bytes;
@@ -26,6 +27,8 @@ use crate::link::{Link, LinkError, encode};
 use crate::probe::slot_map;
 use crate::writer::{Refusal, is_forbidden};
 
+/// The longest wait for a quick command. The other shards are not replayed meanwhile.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The number of replies to the transaction that reads one sample.
 const REPLIES: usize = 5;
 /// The memory usage above which a value is compared in ranges, and copied through temporary storage.
@@ -293,8 +296,11 @@ impl Sampler {
 
     /// Takes the connection out of `self`, so that it is closed if a request fails.
     fn take_connection(&mut self) -> (Connection, u32) {
-        let open = || (Connection::open(&self.io, &self.address), 0);
-        self.connection.take().unwrap_or_else(open)
+        self.connection.take().unwrap_or_else(|| {
+            let mut connection = Connection::open(&self.io, &self.address);
+            connection.timeout = REQUEST_TIMEOUT;
+            (connection, 0)
+        })
     }
 
     async fn select(&mut self, db: u32) -> Result<Connection, LinkError> {
