@@ -60,8 +60,8 @@ fn replication_and_migration_log_in_as_nodes_over_tls() {
     assert_eq!(nodes[0].migrate_slots("3300", "3300", &nodes[1]), "OK");
     assert_eq!(nodes[0].wait_for_migration().failure, None);
     nodes[3].client().wait_for_reply(&["DBSIZE"], "1");
-    let replicas = nodes[1].text(&["CLIENT", "LIST", "TYPE", "replica"]);
-    assert_contains!(replicas, "user=shoal-node");
+    let list_replicas = ["CLIENT", "LIST", "TYPE", "replica"];
+    (nodes[1].client()).wait_for_text(&list_replicas, "user=shoal-node");
 }
 
 #[test]
