@@ -20,6 +20,23 @@ fn import(storage: &Rc<MemoryStorage>, replace: bool) -> ArchiveProcess {
     spawn(config, storage, replace.into())
 }
 
+/// Returns an import with `--follow --keep-copy`.
+fn follow() -> ArchiveProcess {
+    let mut follow = FollowConfig::default();
+    follow.quiet_period = Duration::from_millis(200);
+    follow.keep_copy = true;
+    let mut config = ImportConfig::new(ArchiveProcess::address(TARGET));
+    config.follow = Some(follow);
+    spawn(config, &Rc::default(), 0)
+}
+
+fn run(process: &mut ArchiveProcess, world: &mut World, ticks: u32) {
+    for _ in 0..ticks {
+        process.step(world, &mut MemoryStore::default());
+        world.run_for(TICK).unwrap();
+    }
+}
+
 fn spawn(config: ImportConfig, storage: &Rc<MemoryStorage>, seed: u64) -> ArchiveProcess {
     let input = Input::Node(ArchiveProcess::address(SOURCE));
     let mut task = Task::import(config, seed);
@@ -115,17 +132,7 @@ fn writer_that_resumes_while_the_target_stalls_postpones_the_cut_over() {
         world.command(host, &["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
     }
     world.run_for(Duration::from_secs(4)).unwrap();
-    let mut follow = FollowConfig::default();
-    follow.quiet_period = Duration::from_millis(200);
-    let mut config = ImportConfig::new(ArchiveProcess::address(TARGET));
-    config.follow = Some(follow);
-    let mut process = spawn(config, &Rc::default(), 0);
-    let run = |process: &mut ArchiveProcess, world: &mut World, ticks| {
-        for _ in 0..ticks {
-            process.step(world, &mut MemoryStore::default());
-            world.run_for(TICK).unwrap();
-        }
-    };
+    let mut process = follow();
     // The stall begins between two polls of the target, so that it hits the cut-over.
     run(&mut process, &mut world, 350);
     world.command(TARGET, &["CLIENT", "PAUSE", "800", "ALL"]);
@@ -134,4 +141,44 @@ fn writer_that_resumes_while_the_target_stalls_postpones_the_cut_over() {
     world.command(SOURCE, &["SET", "late", "1"]);
     finish(process, &mut world);
     assert_eq!(target_keys(&world), 1);
+}
+
+#[test]
+fn slots_that_an_emptied_shard_has_handed_over_unseen_keep_their_copy() {
+    const EMPTIED: HostId = HostId(2);
+    let mut world = start(3, 0, "cluster-enabled yes\nrepl-diskless-sync-delay 0\n");
+    // The target is a cluster of its own.
+    world.allow_epoch_conflicts();
+    for (host, first, last) in [
+        (TARGET, "0", "16383"),
+        (SOURCE, "0", "8191"),
+        (EMPTIED, "8192", "16383"),
+    ] {
+        world.command(host, &["CLUSTER", "ADDSLOTSRANGE", first, last]);
+    }
+    let peer = ArchiveProcess::address(EMPTIED);
+    world.command(
+        SOURCE,
+        &["CLUSTER", "MEET", &peer.host, &peer.port.to_string()],
+    );
+    world.run_for(Duration::from_secs(6)).unwrap();
+    world.command(SOURCE, &["SET", "b", "1"]);
+    world.command(EMPTIED, &["MSET", "{a}1", "1", "{a}2", "2"]);
+    let mut process = follow();
+    run(&mut process, &mut world, 350);
+    assert_eq!(target_keys(&world), 3);
+
+    // The import does not run meanwhile.
+    world.lose_power(EMPTIED);
+    world.restart(EMPTIED).unwrap();
+    world.run_for(Duration::from_secs(4)).unwrap();
+    let id = world.id_of(SOURCE).unwrap();
+    let migrate = format!("CLUSTER MIGRATESLOTS SLOTSRANGE 8192 16383 NODE {id}");
+    world.command(EMPTIED, &Vec::from_iter(migrate.split(' ')));
+    world.run_for(Duration::from_secs(2)).unwrap();
+
+    run(&mut process, &mut world, 500);
+    let error = process.result.unwrap().unwrap_err().to_string();
+    assert!(error.contains("without their data"), "{error}");
+    assert_eq!(target_keys(&world), 3);
 }

@@ -200,6 +200,11 @@ impl Replay {
         self.slots.adopt(slots);
     }
 
+    /// Makes the adoption of `slots` check for a loss, even if they were migrated to this shard.
+    pub(super) fn doubt(&mut self, slots: &SlotSet) {
+        self.slots.doubt(slots);
+    }
+
     pub(super) fn start_copy(&mut self) {
         self.slots.start_copy();
     }

@@ -47,6 +47,8 @@ pub(super) struct Shard {
     /// The reader's track. `None` before the first snapshot, and if the stream cannot continue.
     pub(super) track: Option<TrackId>,
     pub(super) is_connected: bool,
+    /// Whether a request has failed since the last mark.
+    has_failed: bool,
     /// The time of the first failure to reconnect since the last mark.
     down_since: Option<Instant>,
     pub(super) inbox: Inbox,
@@ -82,6 +84,7 @@ impl Shard {
             io: io.clone(),
             track,
             is_connected: track.is_some(),
+            has_failed: false,
             down_since: None,
             inbox: Inbox::new(),
             epoch: None,
@@ -128,6 +131,11 @@ impl Shard {
         self.is_verified
     }
 
+    /// Returns whether the stream is connected, and no request has failed since the last mark.
+    pub(super) const fn is_in_contact(&self) -> bool {
+        self.is_connected && !self.has_failed
+    }
+
     /// Returns whether any slot follows this shard.
     pub(super) fn is_active(&self) -> bool {
         !self.replay.slots().followed().is_empty()
@@ -145,12 +153,14 @@ impl Shard {
     pub(super) fn handle_mark(&mut self, owned: SlotSet, mark: Mark) {
         self.replay.release(&SlotSet::full().difference(&owned));
         (self.owned, self.epoch, self.down_since) = (owned, Some(mark.epoch), None);
+        self.has_failed = false;
         self.inbox.confirmed = self.inbox.confirmed.max(mark.offset);
         self.inbox.push(Event::Mark(mark.into()));
     }
 
     /// Records a failed request. Fails if the shard's slots have had no stream for too long.
     pub(super) fn handle_failure(&mut self, why: &str) -> Result<(), Stop> {
+        self.has_failed = true;
         let now = self.io.now();
         if self.is_connected
             || !self.is_active()

@@ -172,8 +172,14 @@ impl Shards {
         for rival in self.iter().filter(prevails) {
             gained.subtract(rival.replay.slots().followed());
         }
+        // An owner that is out of contact may have restarted empty before the migration.
+        let mut doubtful = SlotSet::new();
+        for owner in self.iter().filter(|shard| !shard.is_in_contact()) {
+            doubtful.union_with(&gained.intersection(owner.replay.slots().followed()));
+        }
         self.iter_mut().for_each(|it| it.replay.release(&gained));
         self[index].replay.adopt(&gained);
+        self[index].replay.doubt(&doubtful);
     }
 
     /// Returns the number of slots that follow no shard, or are being copied again.

@@ -79,6 +79,11 @@ impl Slots {
         self.explained.extend(slots);
     }
 
+    /// Records that `slots` may have lost their data before they came to this shard.
+    pub(super) fn doubt(&mut self, slots: &SlotSet) {
+        self.explained.subtract(slots);
+    }
+
     pub(super) fn start_copy(&mut self) {
         self.copying.clone_from(&self.adopted);
     }
