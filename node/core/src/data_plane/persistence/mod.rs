@@ -2,6 +2,7 @@
 
 pub(crate) mod ancestry;
 pub(crate) mod aof;
+mod dispute;
 pub(crate) mod loading;
 pub(crate) mod lost_data;
 pub(crate) mod position;
@@ -19,6 +20,7 @@ use super::base::{PersistenceSettings, rdb_path};
 use super::clients::replies::barrier::Progress;
 use crate::messages::Ticket;
 use aof::Aof;
+use dispute::DisputeFile;
 use loading::Loading;
 use lost_data::LostData;
 use provenance::Provenance;
@@ -35,6 +37,7 @@ pub(crate) struct Persistence {
     /// Recovery state for a node that owns slots but started without their keys.
     pub(crate) lost_data: LostData,
     pub(crate) provenance: Provenance,
+    pub(crate) dispute_file: DisputeFile,
     pub(crate) set_aside: SetAside,
     pub(crate) save_pause: SavePause,
     /// The paths of the RDB files that this process has loaded, or has begun to replace.
@@ -54,6 +57,7 @@ impl Persistence {
             loading: Loading::default(),
             lost_data: LostData::default(),
             provenance: Provenance::default(),
+            dispute_file: DisputeFile::default(),
             set_aside: SetAside::default(),
             save_pause: SavePause::Off,
             used_rdb_files: Vec::new(),

@@ -10,7 +10,7 @@ use shoal_replication::{
 use super::role::mark_diverged;
 use super::send_failover_command;
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::LogLevel;
+use crate::data_plane::base::{DiskResult, LogLevel};
 use crate::data_plane::clients::{client_of, replica_name};
 use crate::data_plane::persistence::set_aside::{Cause, SetAside};
 use crate::data_plane::replication::comparison::Difference;
@@ -18,12 +18,14 @@ use crate::data_plane::services::guard;
 
 /// Takes the next step of a primary's comparison, if one is due.
 pub(crate) fn advance_comparison(plane: &mut DataPlane) {
+    let persistence = &mut plane.persistence;
+    let is_disputed = persistence.provenance.is_disputed;
+    (persistence.dispute_file).update(is_disputed, &plane.env.config, &mut plane.outbox);
     // The data must be that of the current offset.
     if plane.gate.is_closed() || plane.replication.stream.is_open() || plane.is_loading() {
         return;
     }
     if !plane.replication.is_serving_primary(&plane.persistence) {
-        let is_disputed = plane.persistence.provenance.is_disputed;
         let difference = plane.replication.comparison.stop(is_disputed);
         if difference == Some(Difference::Primary) && plane.is_replica() {
             plane.replication.comparison.has_given_way = true;
@@ -50,6 +52,16 @@ pub(crate) fn advance_comparison(plane: &mut DataPlane) {
         Some(ComparisonStep::PrimaryDiffers(majority)) => give_way(plane, &replicas, &majority),
         Some(_) => dispute(plane, &replicas),
         None => {}
+    }
+}
+
+/// Marks the loaded data as disputed if the `listing` of `dir` shows that it was before the restart.
+pub(super) fn restore_dispute(plane: &mut DataPlane, listing: &DiskResult) {
+    let file = &mut plane.persistence.dispute_file;
+    if file.handle_list(listing, &plane.env.config) && plane.keyspace.total_keys() > 0 {
+        plane.persistence.provenance.is_disputed = true;
+        // It is no longer known which nodes have copied each other.
+        plane.replication.comparison.stop(true);
     }
 }
 

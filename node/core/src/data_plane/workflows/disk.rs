@@ -56,7 +56,10 @@ pub(super) fn apply_disk_result(plane: &mut DataPlane, purpose: DiskPurpose, ans
                 scheduler::snapshot_ended(plane, ended);
             }
         }
-        DiskPurpose::SetAsideList => plane.persistence.set_aside.handle_list(result),
+        DiskPurpose::SetAsideList => {
+            super::comparison::restore_dispute(plane, &result);
+            plane.persistence.set_aside.handle_list(result);
+        }
         DiskPurpose::UnloadedRename => {
             (plane.persistence.set_aside).handle_renamed(result, &mut plane.outbox);
         }

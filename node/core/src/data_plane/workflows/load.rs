@@ -308,6 +308,7 @@ fn restore_provenance(plane: &mut DataPlane, loader: Option<&RdbLoader>) {
     let position = loader.map_or_else(|| aof.position(), RdbLoader::position);
     provenance.has_unplaced_writes = position.history.is_none();
     provenance.has_consent = plane.persistence.provenance.has_consent;
+    provenance.is_disputed = plane.persistence.provenance.is_disputed;
     provenance.is_catching_up = plane.env.settings.cluster_enabled;
     provenance.has_lost_aof = plane.persistence.aof.awaits_base() || aof.has_lost_aof;
     plane.persistence.provenance = provenance;

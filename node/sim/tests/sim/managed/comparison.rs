@@ -167,6 +167,28 @@ fn disputed_replica_sets_its_data_aside_before_any_full_resync() {
 }
 
 #[test]
+fn disputed_replica_sets_its_data_aside_after_a_restart_too() {
+    let (mut world, [primary, replica, absent]) = counted("");
+    let is_marked = |world: &World| {
+        let files = world.files(replica);
+        files.iter().any(|(path, _)| path.ends_with(".disputed"))
+    };
+    world.kill(absent);
+    world.corrupt_memory(primary, &WRONG);
+    assert_eq!(compare(&mut world, primary), "tie");
+    pass(&mut world, Duration::from_secs(2));
+    assert!(is_marked(&world));
+    world.kill(replica);
+    text(&mut world, primary, &["DEBUG", "CHANGE-REPL-ID"]);
+    world.restart_all(&[replica, absent]);
+    let digest = world.digest_of(primary);
+    await_repair(&mut world, replica, digest);
+    wait_for(&mut world, "the end of the dispute", |world| {
+        !is_marked(world)
+    });
+}
+
+#[test]
 fn replica_without_room_for_a_set_aside_file_keeps_replicating() {
     let (mut world, [primary, replica, _]) = counted("set-aside-max-files 1\n");
     let digest = world.digest_of(primary);
