@@ -10,26 +10,53 @@ use super::key::Key;
 use super::mirror::{Mirror, TargetScan};
 use super::replay::Replay;
 use super::sampler::{Sampler, SourceScan};
+use super::slots::Slots;
 use super::{Follower, Stop};
 use crate::import::report::plural;
+use crate::lineage::Lineage;
 use crate::link::LinkError;
 
 /// The steps of an adoption, in order.
 #[derive(Clone)]
 pub(super) enum Adoption {
     /// Marks the source's keys, of which it has `found` this many.
-    Copy { scan: SourceScan, found: u64 },
+    Copy { scan: SourceScan, found: KeyCount },
     /// Counts the keys that the target has in slots whose data may have been lost.
     CheckLoss {
         scan: TargetScan,
-        found: u64,
-        expected: u64,
+        found: KeyCount,
+        expected: KeyCount,
     },
     /// Marks the target's keys that the source lacks.
     Sweep(TargetScan),
     /// Waits for the stream to reach this offset, because the scans can miss keys that were written
     /// before it.
     CatchUp(u64),
+}
+
+/// A number of keys.
+#[derive(Clone, Copy)]
+pub(super) struct KeyCount {
+    all: u64,
+    /// Those in doubted slots, whose loss the other slots must not hide.
+    doubted: u64,
+}
+
+impl KeyCount {
+    const ZERO: Self = Self { all: 0, doubted: 0 };
+
+    fn add(&mut self, slots: &Slots, db: u32, names: &[Bytes]) {
+        let doubted = names.iter().filter(|name| slots.is_doubted(db, name));
+        self.doubted += doubted.count() as u64;
+        self.all += names.len() as u64;
+    }
+
+    /// Returns the found and the `expected` number, if those show a loss.
+    fn shortfall(self, expected: Self) -> Option<[u64; 2]> {
+        let pairs = [[self.all, expected.all], [self.doubted, expected.doubted]];
+        (pairs.into_iter())
+            .find(|[found, expected]| *found < Lineage::Unrelated.keys_min(*expected))
+    }
 }
 
 /// The reason why a step has failed.
@@ -42,7 +69,7 @@ pub(super) enum StepError {
 impl Adoption {
     pub(super) const START: Self = Self::Copy {
         scan: SourceScan::new(),
-        found: 0,
+        found: KeyCount::ZERO,
     };
 
     /// Handles the next group of keys, and returns the next state.
@@ -61,10 +88,10 @@ impl Adoption {
                     return Ok(Self::CheckLoss {
                         scan: mirror.start_scan(None, &slots.unexplained()).await?,
                         found: *found,
-                        expected: 0,
+                        expected: KeyCount::ZERO,
                     });
                 };
-                *found += names.len() as u64;
+                found.add(slots, db, &names);
                 invalidate(replay, db, names)?;
             }
             Self::CheckLoss {
@@ -72,19 +99,20 @@ impl Adoption {
                 found,
                 expected,
             } => {
-                let Some((_, names)) = mirror.scan(scan, slots, &slots.unexplained()).await? else {
-                    if *found < expected.div_ceil(2) {
+                let Some((db, names)) = mirror.scan(scan, slots, &slots.unexplained()).await?
+                else {
+                    if let Some([found, expected]) = found.shortfall(*expected) {
                         let loss = format!(
                             "The source {} has taken over slots without their data: it has {} \
                              instead of {expected}",
                             sampler.address,
-                            plural(*found, "key", "keys")
+                            plural(found, "key", "keys")
                         );
                         follower.handle_loss(&loss).map_err(Stop::Fail)?;
                     }
                     return Ok(Self::Sweep(mirror.start_scan(None, slots.copying()).await?));
                 };
-                *expected += names.len() as u64;
+                expected.add(slots, db, &names);
             }
             Self::Sweep(scan) => {
                 let Some((db, names)) = mirror.scan(scan, slots, slots.copying()).await? else {

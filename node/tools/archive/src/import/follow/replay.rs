@@ -205,6 +205,10 @@ impl Replay {
         self.slots.doubt(slots);
     }
 
+    pub(super) fn take_doubts(&mut self, slots: &SlotSet) -> SlotSet {
+        self.slots.take_doubts(slots)
+    }
+
     pub(super) fn start_copy(&mut self) {
         self.slots.start_copy();
     }

@@ -177,7 +177,10 @@ impl Shards {
         for owner in self.iter().filter(|shard| !shard.is_in_contact()) {
             doubtful.union_with(&gained.intersection(owner.replay.slots().followed()));
         }
-        self.iter_mut().for_each(|it| it.replay.release(&gained));
+        for shard in self.iter_mut() {
+            doubtful.union_with(&shard.replay.take_doubts(&gained));
+            shard.replay.release(&gained);
+        }
         self[index].replay.adopt(&gained);
         self[index].replay.doubt(&doubtful);
     }

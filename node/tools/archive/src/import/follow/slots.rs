@@ -21,6 +21,8 @@ pub(super) struct Slots {
     /// The slots whose content the stream accounts for, usually by a migration to this shard. Any
     /// other adopted slot may have been assigned to the shard without its data.
     explained: SlotSet,
+    /// The slots whose former owner may have lost its data, until they have been copied.
+    doubted: SlotSet,
     /// The unfinished atomic migrations to this shard, by name.
     imports: BTreeMap<String, SlotSet>,
 }
@@ -57,7 +59,7 @@ impl Slots {
 
     /// Returns the slots that are being copied, and whose data may have been lost.
     pub(super) fn unexplained(&self) -> SlotSet {
-        self.copying.difference(&self.explained)
+        (self.copying).difference(&self.explained.difference(&self.doubted))
     }
 
     pub(super) fn is_importing(&self) -> bool {
@@ -81,7 +83,18 @@ impl Slots {
 
     /// Records that `slots` may have lost their data before they came to this shard.
     pub(super) fn doubt(&mut self, slots: &SlotSet) {
-        self.explained.subtract(slots);
+        self.doubted.union_with(slots);
+    }
+
+    /// Removes the doubts about `slots`, which move on to another shard, and returns them.
+    pub(super) fn take_doubts(&mut self, slots: &SlotSet) -> SlotSet {
+        let taken = self.doubted.intersection(slots);
+        self.doubted.subtract(slots);
+        taken
+    }
+
+    pub(super) fn is_doubted(&self, db: u32, name: &[u8]) -> bool {
+        self.doubted.contains(self.of(db, name))
     }
 
     pub(super) fn start_copy(&mut self) {
@@ -92,6 +105,7 @@ impl Slots {
         let copied = core::mem::take(&mut self.copying);
         self.adopted.subtract(&copied);
         self.explained.subtract(&copied);
+        self.doubted.subtract(&copied);
     }
 
     pub(super) fn handle_migration(&mut self, event: MigrationEvent) {
