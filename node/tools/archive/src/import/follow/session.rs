@@ -5,7 +5,7 @@ use core::time::Duration;
 use std::rc::Rc;
 
 use shoal_capture::{Change, Command};
-use shoal_slots::Address;
+use shoal_slots::{Address, Instant};
 
 use super::batch::Batch;
 use super::cut_over::{WriteWatch, compare_counts};
@@ -36,6 +36,8 @@ const TICK: Duration = Duration::from_millis(20);
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 /// The time for which the source is watched for writes after the cut-over.
 const LATE_WRITE_PERIOD: Duration = Duration::from_secs(1);
+/// The time that the streams get to deliver that period.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of snapshots of one shard without a complete verification in between.
 const SNAPSHOTS_MAX: u32 = 5;
 
@@ -514,32 +516,44 @@ impl<'a> Session<'a> {
 
     /// Counts the client writes that reach the source within [`LATE_WRITE_PERIOD`].
     async fn count_late_writes(&mut self) -> Result<u64, Stop> {
-        let (deadline, mut late) = (self.io.now() + LATE_WRITE_PERIOD, 0);
-        while self.io.now() < deadline {
-            self.shards.wait(TICK).await?;
-            while self.io.now() < deadline
-                && let Some(event) = self.shards.iter_mut().find_map(|shard| shard.inbox.pop())
-            {
-                let Event::Transaction(commands, _) = event else {
-                    continue;
-                };
-                for command in commands
-                    .iter()
-                    .filter(|it| self.follower.scope.includes(it.db))
-                {
-                    let is_write = is_client_write(&command.args)
-                        || self
-                            .mirror
-                            .is_client_deletion(command.db, &command.args)
-                            .await?;
-                    late += u64::from(is_write);
-                }
+        let (end, mut late) = (self.io.now() + LATE_WRITE_PERIOD, 0);
+        while self.io.now() < end {
+            late += self.take_late_writes(end).await?;
+        }
+        // A stream that was interrupted or lags has not shown the whole period. The source may have
+        // been stopped or reconfigured since the cut-over, so a failed probe is no error.
+        let _ = self.probe().await;
+        let deadline = self.io.now() + CATCH_UP_TIMEOUT;
+        let is_read = |shard: &Shard| shard.has_received_all() && shard.inbox.peek().is_none();
+        while late == 0 && !self.shards.active().all(is_read) {
+            if self.io.now() >= deadline {
+                return Err(Stop::Fail("the source's stream does not arrive".into()));
             }
+            late += self.take_late_writes(deadline).await?;
         }
         if let (Some(primary), _) = self.newest_primary().await
             && primary != self.shards.server()
         {
             return Err(format!("The source has failed over to {primary}").into());
+        }
+        Ok(late)
+    }
+
+    /// Waits briefly for events, and takes them until `deadline`. Returns the number of client writes.
+    async fn take_late_writes(&mut self, deadline: Instant) -> Result<u64, Stop> {
+        self.shards.wait(TICK).await?;
+        let mut late = 0;
+        while self.io.now() < deadline
+            && let Some(event) = self.shards.iter_mut().find_map(|shard| shard.inbox.pop())
+        {
+            let Event::Transaction(commands, _) = event else {
+                continue;
+            };
+            for Command { db, args, .. } in &commands {
+                let is_write = self.follower.scope.includes(*db)
+                    && (is_client_write(args) || self.mirror.is_client_deletion(*db, args).await?);
+                late += u64::from(is_write);
+            }
         }
         Ok(late)
     }
