@@ -29,6 +29,8 @@ pub(crate) enum DiskPurpose {
     },
     /// A step in writing a snapshot file.
     Snapshot { file: FileKey, step: SnapshotStep },
+    /// The last step in creating the file that marks disputed data.
+    DisputeFile,
     /// The search for set-aside files.
     SetAsideList,
     /// The rename that sets the RDB file aside.

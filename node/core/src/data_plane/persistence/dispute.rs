@@ -1,58 +1,73 @@
 //! The empty file that keeps a node's data [disputed](super::provenance::Provenance::is_disputed)
 //! through a restart.
 
-use shoal_config::Config;
+use core::time::Duration;
 
-use crate::data_plane::base::{DiskPurpose, DiskResult, Outbox, rdb_path};
+use shoal_config::Config;
+use shoal_slots::Instant;
+
+use crate::data_plane::base::{DiskPurpose, DiskResult, LogLevel, Outbox, rdb_path};
 use crate::disk::{DiskDone, DiskOperation, Lane};
+
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(crate) struct DisputeFile {
-    /// Whether the file exists. `None` until `dir` has been listed.
-    exists: Option<bool>,
+    /// Whether `dir` has been searched for the file of an earlier process.
+    is_listed: bool,
+    /// The path of the file, if it exists or is being created.
+    path: Option<String>,
+    retry_at: Instant,
 }
 
 impl DisputeFile {
     /// Handles the names in `dir`. Returns `true`, once, if an earlier process has left the file.
     pub(crate) fn handle_list(&mut self, result: &DiskResult, config: &Config) -> bool {
-        if self.exists.is_some() {
+        if core::mem::replace(&mut self.is_listed, true) {
             return false;
         }
         let path = path(config);
         let own = path.rsplit('/').next().unwrap_or_default().as_bytes();
         let exists = matches!(result, Ok(DiskDone::Read { bytes })
             if bytes.split(|byte| *byte == 0).any(|name| name == own));
-        self.exists = Some(exists);
+        self.path = exists.then_some(path);
         exists
     }
 
-    /// Creates or removes the file if `is_disputed` has changed.
+    /// Creates, moves or removes the file to match `is_disputed` and the options.
     pub(crate) fn update(&mut self, is_disputed: bool, config: &Config, outbox: &mut Outbox) {
-        if self.exists != Some(!is_disputed) {
+        let wanted = is_disputed.then(|| path(config));
+        if !self.is_listed || wanted == self.path || outbox.now.instant < self.retry_at {
             return;
         }
-        self.exists = Some(is_disputed);
-        let path = path(config);
-        let operations = if is_disputed {
-            // The rename syncs the directory.
+        if let Some(to) = wanted.clone() {
             let file = outbox.new_file_key();
-            let temporary = format!("{path}.new");
-            vec![
-                DiskOperation::Create {
-                    file,
-                    path: temporary.clone(),
-                },
+            let from = format!("{to}.new");
+            let path = from.clone();
+            for operation in [
+                DiskOperation::Create { file, path },
                 DiskOperation::Close { file },
-                DiskOperation::Rename {
-                    from: temporary,
-                    to: path,
-                },
-            ]
-        } else {
-            vec![DiskOperation::Remove { path }]
-        };
-        for operation in operations {
-            outbox.submit_disk_op(Lane::Snapshot, operation, DiskPurpose::Cleanup);
+            ] {
+                outbox.submit_disk_op(Lane::Snapshot, operation, DiskPurpose::Cleanup);
+            }
+            // The rename syncs the directory.
+            let rename = DiskOperation::Rename { from, to };
+            outbox.submit_disk_op(Lane::Snapshot, rename, DiskPurpose::DisputeFile);
+        }
+        // A file that stays behind only makes the next process set its data aside needlessly.
+        if let Some(path) = core::mem::replace(&mut self.path, wanted) {
+            let remove = DiskOperation::Remove { path };
+            outbox.submit_disk_op(Lane::Snapshot, remove, DiskPurpose::Cleanup);
+        }
+    }
+
+    /// Handles the result of the file's creation.
+    pub(crate) fn handle_created(&mut self, result: &DiskResult, outbox: &mut Outbox) {
+        if let Err(error) = result {
+            self.path = None;
+            self.retry_at = outbox.now.instant + RETRY_DELAY;
+            let text = format!("Cannot record that the copies of the data differ: {error}");
+            outbox.log(LogLevel::Warning, text);
         }
     }
 }

@@ -60,6 +60,9 @@ pub(super) fn apply_disk_result(plane: &mut DataPlane, purpose: DiskPurpose, ans
             super::comparison::restore_dispute(plane, &result);
             plane.persistence.set_aside.handle_list(result);
         }
+        DiskPurpose::DisputeFile => {
+            (plane.persistence.dispute_file).handle_created(&result, &mut plane.outbox);
+        }
         DiskPurpose::UnloadedRename => {
             (plane.persistence.set_aside).handle_renamed(result, &mut plane.outbox);
         }
