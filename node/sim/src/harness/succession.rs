@@ -346,10 +346,12 @@ impl Succession {
         let mut others = machines.iter().enumerate().filter(|it| it.0 != index);
         let is_undisturbed = others.all(|(_, it)| it.is_undisturbed_since(undisturbed_since));
         // A removed node can keep replicating, but cannot take over.
+        let is_removed = |replica| {
+            let mut others = world.running_hosts().filter(|other| *other != replica);
+            others.all(|other| has_forgotten(world, other, replica))
+        };
         let replicas = self.nodes.iter().enumerate().filter(|(replica, node)| {
-            is_undisturbed
-                && node.primary == Some(index)
-                && !has_forgotten(world, host(index), host(*replica))
+            is_undisturbed && node.primary == Some(index) && !is_removed(host(*replica))
         });
         let replicated = replicas.map(|(_, node)| node.current_at).min();
         self.nodes[index]
