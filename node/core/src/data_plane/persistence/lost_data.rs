@@ -71,8 +71,9 @@ struct Recovery {
     loaded: Option<LoadedCopy>,
     /// A copy of [`LostData::peers`].
     peers: Vec<NodeId>,
-    /// When the node started.
+    /// When the node started, plus the time for which it has been stalled.
     since: Instant,
+    polled_at: Instant,
     /// When a replica without an offer was last flagged `PFAIL`, but not `FAIL`. That state lasts
     /// while this node cannot reach a majority, and so could not serve anyway.
     suspected_at: Instant,
@@ -195,6 +196,7 @@ impl LostData {
             loaded,
             peers: self.peers.clone().unwrap_or_default(),
             since: outbox.now.instant,
+            polled_at: outbox.now.instant,
             suspected_at: outbox.now.instant,
             offers: BTreeMap::new(),
             stage: Stage::Collecting(outbox.now.instant),
@@ -321,6 +323,7 @@ impl LostData {
         let timeout = settings.lost_data_timeout;
         let election_wait = ELECTION_WAIT.max(settings.manual_failover_timeout);
         let now = outbox.now.instant;
+        recovery.skip_stall(now, settings.cron_period);
         recovery
             .offers
             .retain(|_, offer| now.since(offer.at) <= OFFER_AGE_MAX);
@@ -410,6 +413,19 @@ impl LostData {
 }
 
 impl Recovery {
+    /// Extends the waits by the time for which this node has missed its polls, which are due every
+    /// `period`. No replica could report meanwhile.
+    fn skip_stall(&mut self, now: Instant, period: Duration) {
+        let gap = now.since(core::mem::replace(&mut self.polled_at, now));
+        let stall = gap.saturating_sub(2 * period);
+        let postpone = |time: &mut Instant| *time = now.min(*time + stall);
+        postpone(&mut self.since);
+        postpone(&mut self.suspected_at);
+        if let Stage::Collecting(since) = &mut self.stage {
+            postpone(since);
+        }
+    }
+
     /// Gives `primary` a new replication ID, at the offset of the loaded data.
     fn start_history(&self, primary: &mut Primary) {
         primary.adopt_without_replid();

@@ -110,3 +110,18 @@ fn truncated_aof_is_served_if_the_files_of_the_replicas_are_removed() {
     world.restart_empty(D);
     assert_eq!(assert_kept(&mut world, "b"), A);
 }
+
+#[test]
+fn stall_of_a_restarted_primary_does_not_end_its_wait_for_a_newer_replica() {
+    // No other primary can replace the only one while it is stalled.
+    let mut world = preconfigured(1, 2, 1, RDB);
+    write(&mut world, A, "b", "old", 1);
+    ok(&mut world, A, "SAVE");
+    write(&mut world, A, "b", "new", 1);
+    world.reboot(A);
+    world.wait_for(1000, |world| world.logged(A, "Checking whether a replica"));
+    world.suspend_process(A);
+    world.advance_ms(30_000);
+    world.resume_process(A).unwrap();
+    assert_eq!(assert_kept(&mut world, "b"), B);
+}
