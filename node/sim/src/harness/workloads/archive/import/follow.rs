@@ -117,7 +117,7 @@ impl Import<'_> {
     ) -> Result<(), SimError> {
         self.run_for(ANNOUNCEMENT_DELAY)?;
         self.step(&mut process)?;
-        self.source.execute(0, "INCR", b"late", &[])?;
+        self.source.execute(0, "SET", b"late", &["1"])?;
         while process.result.is_none() {
             self.step(&mut process)?;
         }
