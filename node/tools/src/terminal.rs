@@ -104,14 +104,17 @@ pub(crate) fn stop_signal() -> Result<impl Future<Output = ()>, String> {
 
 /// Returns a future that waits for SIGHUP, which the terminal sends when it closes.
 ///
-/// A handler would undo `nohup`. The future therefore never completes unless the system confirms
-/// that the signal is not ignored.
+/// A handler would undo `nohup`. The future therefore never completes if the system reports that
+/// the signal is ignored, or reports nothing and the output is no terminal.
 pub(crate) fn hang_up_signal() -> Result<impl Future<Output = ()>, String> {
     let kind = SignalKind::hangup();
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let ignored = (status.lines())
         .find_map(|line| u128::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
-    let is_delivered = ignored.is_some_and(|mask| mask & (1 << (kind.as_raw_value() - 1)) == 0);
+    let is_delivered = match ignored {
+        Some(mask) => mask & (1 << (kind.as_raw_value() - 1)) == 0,
+        None => std::io::stdout().is_terminal(),
+    };
     let listener = is_delivered.then(|| signal(kind)).transpose();
     let listener = listener.map_err(|error| error.to_string())?;
     Ok(async move {

@@ -1,13 +1,12 @@
 //! `shoal import --follow`: passes the user's requests to the task, and records its cut-over.
 
 use std::cell::Cell;
-use std::io::{IsTerminal, stdout};
 use std::pin::pin;
 
 use serde_json::json;
 use shoal_archive::Event;
 use shoal_archive::import::ImportEvent;
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::signal::unix::Signal;
 
 use super::cut_over_record::CutOverRecord;
 use super::runner::Runner;
@@ -46,10 +45,11 @@ pub(super) async fn run(
         }
     });
     let stop_signal = terminal::stop_signal()?;
+    let hang_up_signal = terminal::hang_up_signal()?;
     let mut stopped = pin!(async {
         tokio::select! {
             () = stop_signal => {}
-            () = hangup() => {}
+            () = hang_up_signal => {}
         }
     });
     let mut is_requested = false;
@@ -100,13 +100,4 @@ fn announce_cut_over(keys: u64, record: &CutOverRecord, console: &Console) {
     );
     let event = json!({"event": "switch", "keys": keys, "text": text});
     console.emit(event, &text);
-}
-
-/// Waits until the terminal is closed. Without a terminal, as under `nohup`, SIGHUP keeps its
-/// inherited disposition.
-async fn hangup() {
-    match stdout().is_terminal().then(|| signal(SignalKind::hangup())) {
-        Some(Ok(mut signal)) => signal.recv().await.unwrap_or_default(),
-        _ => std::future::pending().await,
-    }
 }
