@@ -23,6 +23,7 @@ use super::{Action, Workload};
 use crate::archive::ArchiveProcess;
 use crate::harness::cluster::{Cluster, TIMEOUT};
 use crate::harness::known::Excuse;
+use crate::harness::machine::has_forgotten;
 use dataset::Dataset;
 use standby::Standby;
 use states::States;
@@ -279,10 +280,8 @@ fn check_libraries(cluster: &mut Cluster, target: &mut World) -> Result<(), SimE
 /// Returns whether a node lists another one that does not list it. The view of a removed node is
 /// outdated, so an archiver may rightly refuse its address.
 fn is_forgotten(world: &World, host: HostId) -> bool {
-    let mut others = world.hosts().into_iter().filter_map(|it| world.gossip(it));
-    world.gossip(host).is_some_and(|own| {
-        others.any(|it| own.node(&it.my_id()).is_some() && it.node(&own.my_id()).is_none())
-    })
+    let mut others = world.running_hosts();
+    others.any(|other| !has_forgotten(world, host, other) && has_forgotten(world, other, host))
 }
 
 impl Workload for Archived {
