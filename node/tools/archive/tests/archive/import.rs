@@ -30,6 +30,22 @@ fn follow() -> ArchiveProcess {
     spawn(config, &Rc::default(), 0)
 }
 
+/// Starts nodes that do not know each other, each with a range of slots.
+fn clusters(owners: &[(HostId, &str, &str)]) -> World {
+    let conf = "cluster-enabled yes\nrepl-diskless-sync-delay 0\n";
+    let mut world = start(owners.len() as u32, 0, conf);
+    world.allow_epoch_conflicts();
+    for (host, first, last) in owners {
+        world.command(*host, &["CLUSTER", "ADDSLOTSRANGE", first, last]);
+    }
+    world.run_for(Duration::from_secs(4)).unwrap();
+    world
+}
+
+fn two_clusters() -> World {
+    clusters(&[(TARGET, "0", "16383"), (SOURCE, "0", "16383")])
+}
+
 fn run(process: &mut ArchiveProcess, world: &mut World, ticks: u32) {
     for _ in 0..ticks {
         process.step(world, &mut MemoryStore::default());
@@ -46,10 +62,7 @@ fn spawn(config: ImportConfig, storage: &Rc<MemoryStorage>, seed: u64) -> Archiv
 
 /// Runs an import, which must succeed.
 fn finish(mut process: ArchiveProcess, world: &mut World) {
-    while process.result.is_none() {
-        process.step(world, &mut MemoryStore::default());
-        world.run_for(TICK).unwrap();
-    }
+    run(&mut process, world, 1000);
     assert_eq!(process.result, Some(Ok(())));
 }
 
@@ -125,13 +138,7 @@ fn deletion_that_the_target_loses_during_the_comparison_is_repeated() {
 
 #[test]
 fn writer_that_resumes_while_the_target_stalls_postpones_the_cut_over() {
-    let mut world = start(2, 0, "cluster-enabled yes\nrepl-diskless-sync-delay 0\n");
-    // Each node is a cluster of its own.
-    world.allow_epoch_conflicts();
-    for host in [SOURCE, TARGET] {
-        world.command(host, &["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
-    }
-    world.run_for(Duration::from_secs(4)).unwrap();
+    let mut world = two_clusters();
     let mut process = follow();
     // The stall begins between two polls of the target, so that it hits the cut-over.
     run(&mut process, &mut world, 350);
@@ -146,24 +153,22 @@ fn writer_that_resumes_while_the_target_stalls_postpones_the_cut_over() {
 #[test]
 fn slots_that_an_emptied_shard_has_handed_over_unseen_keep_their_copy() {
     const EMPTIED: HostId = HostId(2);
-    let mut world = start(3, 0, "cluster-enabled yes\nrepl-diskless-sync-delay 0\n");
-    // The target is a cluster of its own.
-    world.allow_epoch_conflicts();
-    for (host, first, last) in [
+    const INTACT: HostId = HostId(3);
+    let mut world = clusters(&[
         (TARGET, "0", "16383"),
-        (SOURCE, "0", "8191"),
-        (EMPTIED, "8192", "16383"),
-    ] {
-        world.command(host, &["CLUSTER", "ADDSLOTSRANGE", first, last]);
+        (SOURCE, "0", "5460"),
+        (INTACT, "5461", "10922"),
+        (EMPTIED, "10923", "16383"),
+    ]);
+    for peer in [EMPTIED, INTACT].map(ArchiveProcess::address) {
+        world.command(
+            SOURCE,
+            &["CLUSTER", "MEET", &peer.host, &peer.port.to_string()],
+        );
     }
-    let peer = ArchiveProcess::address(EMPTIED);
-    world.command(
-        SOURCE,
-        &["CLUSTER", "MEET", &peer.host, &peer.port.to_string()],
-    );
-    world.run_for(Duration::from_secs(6)).unwrap();
-    world.command(SOURCE, &["SET", "b", "1"]);
-    world.command(EMPTIED, &["MSET", "{a}1", "1", "{a}2", "2"]);
+    world.run_for(Duration::from_secs(10)).unwrap();
+    world.command(INTACT, &["MSET", "{c}1", "1", "{c}2", "2"]);
+    world.command(EMPTIED, &["SET", "a", "1"]);
     let mut process = follow();
     run(&mut process, &mut world, 350);
     assert_eq!(target_keys(&world), 3);
@@ -173,9 +178,12 @@ fn slots_that_an_emptied_shard_has_handed_over_unseen_keep_their_copy() {
     world.restart(EMPTIED).unwrap();
     world.run_for(Duration::from_secs(4)).unwrap();
     let id = world.id_of(SOURCE).unwrap();
-    let migrate = format!("CLUSTER MIGRATESLOTS SLOTSRANGE 8192 16383 NODE {id}");
-    world.command(EMPTIED, &Vec::from_iter(migrate.split(' ')));
-    world.run_for(Duration::from_secs(2)).unwrap();
+    // The keys of the second shard must not hide the loss, although it is out of contact too.
+    for (host, range) in [(EMPTIED, "10923 16383"), (INTACT, "5461 10922")] {
+        let migrate = format!("CLUSTER MIGRATESLOTS SLOTSRANGE {range} NODE {id}");
+        world.command(host, &Vec::from_iter(migrate.split(' ')));
+        world.run_for(Duration::from_secs(2)).unwrap();
+    }
 
     run(&mut process, &mut world, 500);
     let error = process.result.unwrap().unwrap_err().to_string();

@@ -4,7 +4,10 @@
 //! constant on both sides, so a scan of each side finds them. A stale key is replaced by a sample,
 //! so a key is deleted only if the slot's owner reports that it does not exist.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
+use shoal_slots::{Slot, SlotSet};
 
 use super::key::Key;
 use super::mirror::{Mirror, TargetScan};
@@ -20,12 +23,12 @@ use crate::link::LinkError;
 #[derive(Clone)]
 pub(super) enum Adoption {
     /// Marks the source's keys, of which it has `found` this many.
-    Copy { scan: SourceScan, found: KeyCount },
+    Copy { scan: SourceScan, found: KeyCounts },
     /// Counts the keys that the target has in slots whose data may have been lost.
     CheckLoss {
         scan: TargetScan,
-        found: KeyCount,
-        expected: KeyCount,
+        found: KeyCounts,
+        expected: KeyCounts,
     },
     /// Marks the target's keys that the source lacks.
     Sweep(TargetScan),
@@ -34,27 +37,30 @@ pub(super) enum Adoption {
     CatchUp(u64),
 }
 
-/// A number of keys.
-#[derive(Clone, Copy)]
-pub(super) struct KeyCount {
-    all: u64,
-    /// Those in doubted slots, whose loss the other slots must not hide.
-    doubted: u64,
-}
+/// The number of keys in each slot.
+#[derive(Clone)]
+pub(super) struct KeyCounts(BTreeMap<Slot, u64>);
 
-impl KeyCount {
-    const ZERO: Self = Self { all: 0, doubted: 0 };
+impl KeyCounts {
+    const ZERO: Self = Self(BTreeMap::new());
 
     fn add(&mut self, slots: &Slots, db: u32, names: &[Bytes]) {
-        let doubted = names.iter().filter(|name| slots.is_doubted(db, name));
-        self.doubted += doubted.count() as u64;
-        self.all += names.len() as u64;
+        for name in names {
+            *self.0.entry(slots.of(db, name)).or_default() += 1;
+        }
     }
 
-    /// Returns the found and the `expected` number, if those show a loss.
-    fn shortfall(self, expected: Self) -> Option<[u64; 2]> {
-        let pairs = [[self.all, expected.all], [self.doubted, expected.doubted]];
-        (pairs.into_iter())
+    fn within(&self, slots: &SlotSet) -> u64 {
+        let counts = self.0.iter().filter(|(slot, _)| slots.contains(**slot));
+        counts.map(|(_, keys)| keys).sum()
+    }
+
+    /// Returns the found and the `expected` number of keys, if those show a loss. Each set of
+    /// `doubted` slots is also judged alone, so that other slots cannot hide its loss.
+    fn shortfall(&self, expected: &Self, doubted: &[SlotSet]) -> Option<[u64; 2]> {
+        let all = [SlotSet::full()];
+        (all.iter().chain(doubted))
+            .map(|slots| [self.within(slots), expected.within(slots)])
             .find(|[found, expected]| *found < Lineage::Unrelated.keys_min(*expected))
     }
 }
@@ -69,7 +75,7 @@ pub(super) enum StepError {
 impl Adoption {
     pub(super) const START: Self = Self::Copy {
         scan: SourceScan::new(),
-        found: KeyCount::ZERO,
+        found: KeyCounts::ZERO,
     };
 
     /// Handles the next group of keys, and returns the next state.
@@ -87,8 +93,8 @@ impl Adoption {
                 let Some((db, names)) = sampler.scan(scan, scope, is_copied).await? else {
                     return Ok(Self::CheckLoss {
                         scan: mirror.start_scan(None, &slots.unexplained()).await?,
-                        found: *found,
-                        expected: KeyCount::ZERO,
+                        found: found.clone(),
+                        expected: KeyCounts::ZERO,
                     });
                 };
                 found.add(slots, db, &names);
@@ -101,7 +107,7 @@ impl Adoption {
             } => {
                 let Some((db, names)) = mirror.scan(scan, slots, &slots.unexplained()).await?
                 else {
-                    if let Some([found, expected]) = found.shortfall(*expected) {
+                    if let Some([found, expected]) = found.shortfall(expected, slots.doubted()) {
                         let loss = format!(
                             "The source {} has taken over slots without their data: it has {} \
                              instead of {expected}",

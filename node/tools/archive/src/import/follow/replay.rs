@@ -201,11 +201,11 @@ impl Replay {
     }
 
     /// Makes the adoption of `slots` check for a loss, even if they were migrated to this shard.
-    pub(super) fn doubt(&mut self, slots: &SlotSet) {
+    pub(super) fn doubt(&mut self, slots: SlotSet) {
         self.slots.doubt(slots);
     }
 
-    pub(super) fn take_doubts(&mut self, slots: &SlotSet) -> SlotSet {
+    pub(super) fn take_doubts(&mut self, slots: &SlotSet) -> Vec<SlotSet> {
         self.slots.take_doubts(slots)
     }
 

@@ -172,17 +172,18 @@ impl Shards {
         for rival in self.iter().filter(prevails) {
             gained.subtract(rival.replay.slots().followed());
         }
-        // An owner that is out of contact may have restarted empty before the migration.
-        let mut doubtful = SlotSet::new();
-        for owner in self.iter().filter(|shard| !shard.is_in_contact()) {
-            doubtful.union_with(&gained.intersection(owner.replay.slots().followed()));
-        }
+        let mut doubts = Vec::new();
         for shard in self.iter_mut() {
-            doubtful.union_with(&shard.replay.take_doubts(&gained));
+            // An owner that is out of contact may have restarted empty before the migration.
+            if !shard.is_in_contact() {
+                doubts.push(gained.intersection(shard.replay.slots().followed()));
+            }
+            doubts.extend(shard.replay.take_doubts(&gained));
             shard.replay.release(&gained);
         }
-        self[index].replay.adopt(&gained);
-        self[index].replay.doubt(&doubtful);
+        let replay = &mut self[index].replay;
+        replay.adopt(&gained);
+        doubts.into_iter().for_each(|slots| replay.doubt(slots));
     }
 
     /// Returns the number of slots that follow no shard, or are being copied again.

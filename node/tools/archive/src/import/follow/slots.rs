@@ -21,8 +21,9 @@ pub(super) struct Slots {
     /// The slots whose content the stream accounts for, usually by a migration to this shard. Any
     /// other adopted slot may have been assigned to the shard without its data.
     explained: SlotSet,
-    /// The slots whose former owner may have lost its data, until they have been copied.
-    doubted: SlotSet,
+    /// The *doubted* slots, whose former owner may have lost its data, until they have been copied.
+    /// The sets are disjoint, and each is from one owner.
+    doubted: Vec<SlotSet>,
     /// The unfinished atomic migrations to this shard, by name.
     imports: BTreeMap<String, SlotSet>,
 }
@@ -59,7 +60,9 @@ impl Slots {
 
     /// Returns the slots that are being copied, and whose data may have been lost.
     pub(super) fn unexplained(&self) -> SlotSet {
-        (self.copying).difference(&self.explained.difference(&self.doubted))
+        let mut explained = self.explained.clone();
+        self.doubted.iter().for_each(|set| explained.subtract(set));
+        self.copying.difference(&explained)
     }
 
     pub(super) fn is_importing(&self) -> bool {
@@ -81,20 +84,24 @@ impl Slots {
         self.explained.extend(slots);
     }
 
-    /// Records that `slots` may have lost their data before they came to this shard.
-    pub(super) fn doubt(&mut self, slots: &SlotSet) {
-        self.doubted.union_with(slots);
+    pub(super) fn doubted(&self) -> &[SlotSet] {
+        &self.doubted
     }
 
-    /// Removes the doubts about `slots`, which move on to another shard, and returns them.
-    pub(super) fn take_doubts(&mut self, slots: &SlotSet) -> SlotSet {
-        let taken = self.doubted.intersection(slots);
-        self.doubted.subtract(slots);
+    /// Records that one former owner may have lost the data of `slots`.
+    pub(super) fn doubt(&mut self, slots: SlotSet) {
+        self.take_doubts(&slots);
+        self.doubted.extend((!slots.is_empty()).then_some(slots));
+    }
+
+    /// Removes the doubts about `slots`, and returns them.
+    pub(super) fn take_doubts(&mut self, slots: &SlotSet) -> Vec<SlotSet> {
+        let taken = Vec::from_iter(self.doubted.iter().map(|set| set.intersection(slots)));
+        self.doubted.retain_mut(|set| {
+            set.subtract(slots);
+            !set.is_empty()
+        });
         taken
-    }
-
-    pub(super) fn is_doubted(&self, db: u32, name: &[u8]) -> bool {
-        self.doubted.contains(self.of(db, name))
     }
 
     pub(super) fn start_copy(&mut self) {
@@ -105,7 +112,7 @@ impl Slots {
         let copied = core::mem::take(&mut self.copying);
         self.adopted.subtract(&copied);
         self.explained.subtract(&copied);
-        self.doubted.subtract(&copied);
+        self.take_doubts(&copied);
     }
 
     pub(super) fn handle_migration(&mut self, event: MigrationEvent) {
