@@ -189,6 +189,24 @@ fn disputed_replica_sets_its_data_aside_after_a_restart_too() {
 }
 
 #[test]
+fn mark_of_a_dispute_follows_dbfilename() {
+    let (mut world, [primary, replica, absent]) = counted("enable-protected-configs yes\n");
+    world.kill(absent);
+    world.corrupt_memory(primary, &WRONG);
+    assert_eq!(compare(&mut world, primary), "tie");
+    pass(&mut world, Duration::from_secs(1));
+    let rename = ["CONFIG", "SET", "dbfilename", "other.rdb"];
+    assert_eq!(text(&mut world, replica, &rename), "OK");
+    pass(&mut world, Duration::from_secs(1));
+    let paths = world.files(replica).into_iter().map(|(path, _)| path);
+    let marks = Vec::from_iter(paths.filter(|path| path.contains(".disputed")));
+    assert!(
+        marks.len() == 1 && marks[0].ends_with("other.rdb.disputed"),
+        "{marks:?}"
+    );
+}
+
+#[test]
 fn replica_without_room_for_a_set_aside_file_keeps_replicating() {
     let (mut world, [primary, replica, _]) = counted("set-aside-max-files 1\n");
     let digest = world.digest_of(primary);

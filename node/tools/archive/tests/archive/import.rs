@@ -1,10 +1,15 @@
 //! The import between two servers.
 
+use std::ops::ControlFlow;
+use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-use shoal_archive::import::{Answer, FollowConfig, ImportConfig, Input, MemoryStorage, Start};
-use shoal_archive::{MemoryStore, Task};
+use shoal_archive::import::{
+    Answer, FollowConfig, ImportConfig, ImportEvent, Input, MemoryStorage, Start,
+};
+use shoal_archive::writer::WriteConfig;
+use shoal_archive::{Action, Event, Instant, MemoryStore, Now, Task};
 use shoal_sim::{ArchiveProcess, HostId, World};
 
 use crate::support::start;
@@ -189,4 +194,44 @@ fn slots_that_an_emptied_shard_has_handed_over_unseen_keep_their_copy() {
     let error = process.result.unwrap().unwrap_err().to_string();
     assert!(error.contains("without their data"), "{error}");
     assert_eq!(target_keys(&world), 3);
+}
+
+#[test]
+fn late_write_is_reported_although_the_target_stalls_during_the_watch() {
+    let mut world = two_clusters();
+    let mut process = follow();
+    run(&mut process, &mut world, 350);
+    world.command(SOURCE, &["SET", "expiring", "1", "PX", "1900"]);
+    run(&mut process, &mut world, 5);
+    process.task.answer(Answer::CutOver);
+    let is_switch = |event: &Event| matches!(event, Event::Import(ImportEvent::Switched { .. }));
+    while !process.events.iter().any(is_switch) {
+        assert_eq!(process.result, None);
+        run(&mut process, &mut world, 1);
+    }
+    // The import asks the target whether this deletion was an expiry, and waits for the reply.
+    world.command(TARGET, &["CLIENT", "PAUSE", "1500", "ALL"]);
+    world.command(SOURCE, &["DEL", "expiring"]);
+    world.command(SOURCE, &["SET", "late", "1"]);
+    run(&mut process, &mut world, 500);
+    let error = process.result.unwrap().unwrap_err().to_string();
+    assert!(error.contains("lacks 1 write"), "{error}");
+}
+
+#[test]
+#[expect(deprecated, reason = "released items must keep working")]
+fn writer_without_a_procedure_passes_its_actions_and_output_to_the_driver() {
+    let node = ArchiveProcess::address(TARGET);
+    let (mut task, mut writer) = Task::with_writer(WriteConfig::new(node), 0);
+    let mut call = pin!(writer.broadcast(&[b"PING"]));
+    let now = Now {
+        instant: Instant::ORIGIN,
+        unix_micros: 0,
+    };
+    let ControlFlow::Continue(Action::Connect(id, _)) = task.poll_call(now, call.as_mut()) else {
+        panic!("the writer does not connect");
+    };
+    task.handle_closed(id, "refused");
+    let output = (0..10).find_map(|_| task.poll_call(now, call.as_mut()).break_value());
+    assert!(output.unwrap().unwrap_err().to_string().contains("refused"));
 }
