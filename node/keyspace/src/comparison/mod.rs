@@ -25,7 +25,7 @@ use value::Progress;
 const RANGE_COST: usize = 300_000;
 /// The cost of passing over a database or a table.
 const TABLE_COST: usize = 50;
-/// The number of keys that one scan of a table finds, at least.
+/// The number of keys that one scan of a table finds, at least, and that are prefetched together.
 const SCAN_LEN: usize = 32;
 
 /// The progress of [`Keyspace::next_range`] through all keys.
@@ -115,11 +115,22 @@ impl Keyspace {
     #[must_use]
     pub fn digest_range(&self, mut range: &[u8]) -> Option<u64> {
         let mut hasher = self.begin_digest();
+        let mut records = Vec::with_capacity(SCAN_LEN);
+        let mut hints = Vec::with_capacity(SCAN_LEN);
         while !range.is_empty() {
-            let Record { db, key, part } = Record::read(&mut range)?;
-            let has_db = db < self.tables.databases().len();
-            let entry = has_db.then(|| self.tables.get(db, key)).flatten();
-            self.hash_record(entry, &part, key, &mut hasher);
+            // The keys are in another node's order, so each lookup would miss the CPU cache.
+            while !range.is_empty() && records.len() < SCAN_LEN {
+                let record = Record::read(&mut range)?;
+                hints.push(self.lookup_hint(record.db, record.key));
+                records.push(record);
+            }
+            self.prefetch(&hints);
+            hints.clear();
+            for Record { db, key, part } in records.drain(..) {
+                let has_db = db < self.tables.databases().len();
+                let entry = has_db.then(|| self.tables.get(db, key)).flatten();
+                self.hash_record(entry, &part, key, &mut hasher);
+            }
         }
         Some(hasher.finish())
     }

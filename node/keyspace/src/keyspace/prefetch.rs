@@ -214,6 +214,15 @@ impl Keyspace {
         PrefetchHint { db, key, element }
     }
 
+    /// Creates a hint for a lookup of `key` that needs no particular element.
+    pub(crate) fn lookup_hint(&self, db: usize, key: &[u8]) -> PrefetchHint {
+        PrefetchHint {
+            db,
+            key: self.hash_key(key),
+            element: None,
+        }
+    }
+
     /// Prefetches the tables, entries and values that upcoming commands will access.
     pub fn prefetch(&self, keys: &[PrefetchHint]) {
         for keys in keys.chunks(PIPELINE_BATCH) {
