@@ -144,7 +144,7 @@ impl Import {
                 self.extensions = true;
                 self.send(Message::Capa { extensions: true });
             }
-            (Message::Ack | Message::Capa { .. }, _) => {}
+            (Message::Ack | Message::Capa { .. } | Message::EmptyStart(_), _) => {}
             (Message::SnapshotEof, Stage::ReceivingSnapshot) => {
                 let deadline = now.instant + self.config.idle_timeout;
                 self.stage = Stage::ReplicatingSnapshot { deadline };

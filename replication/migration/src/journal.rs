@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use shoal_resp::{Limits, Progress, RequestParser};
-use shoal_slots::{NodeId, SlotSet};
+use shoal_slots::{NodeId, SlotSet, UnixMillis};
 
 use crate::message::{Message, MessageError};
 use crate::plan::MigrationId;
@@ -49,7 +49,7 @@ impl Record {
     }
 }
 
-/// The unfinished migrations of a shard.
+/// The unfinished migrations of a shard, and the [empty start](Self::empty_start) that it has imported.
 ///
 /// A primary applies each journal message here, and also appends it to its replication stream and
 /// its AOF. Snapshots contain the [encoded](Self::encode) journal. Every copy of the dataset
@@ -70,6 +70,7 @@ impl Record {
 pub struct Journal {
     /// Records of the same direction never share a slot, which bounds their number.
     records: Vec<Record>,
+    empty_start: Option<UnixMillis>,
 }
 
 impl Journal {
@@ -84,6 +85,7 @@ impl Journal {
             }
             // A Valkey primary forwards the source's `PAUSED`, which names no migration.
             Message::Paused => self.assume_complete(),
+            Message::EmptyStart(time) => self.empty_start = self.empty_start.max(Some(*time)),
             Message::Finish { id, .. } | Message::ExportEnd(id) => {
                 let index = self.records.iter().position(|record| record.id == *id)?;
                 return Some(self.records.remove(index));
@@ -129,6 +131,18 @@ impl Journal {
         &self.records
     }
 
+    /// Returns the latest time of any [`Message::EmptyStart`]. It outlasts its migration, because the
+    /// source may leave the cluster.
+    #[must_use]
+    pub const fn empty_start(&self) -> Option<UnixMillis> {
+        self.empty_start
+    }
+
+    /// Removes the [empty start](Self::empty_start). Call this when the dataset is replaced.
+    pub const fn clear_empty_start(&mut self) {
+        self.empty_start = None;
+    }
+
     /// Returns the union of [`Record::copies`] over all records.
     #[must_use]
     pub fn copies(&self, owned: &SlotSet) -> SlotSet {
@@ -138,7 +152,7 @@ impl Journal {
 
     /// Returns the messages that recreate this journal.
     pub fn messages(&self) -> impl Iterator<Item = Message> {
-        self.records.iter().flat_map(|record| {
+        let records = self.records.iter().flat_map(|record| {
             let (id, slots) = (record.id, Box::new(record.slots.clone()));
             // Replicas ignore the source, so the journal does not store it.
             let source = NodeId::ZERO;
@@ -147,7 +161,8 @@ impl Journal {
                 Direction::Import => (Message::Establish { id, source, slots }, record.complete),
             };
             core::iter::once(begin).chain(complete.then_some(Message::Complete(id)))
-        })
+        });
+        records.chain(self.empty_start.map(Message::EmptyStart))
     }
 
     /// Returns [`Self::messages`] as a sequence of RESP commands.

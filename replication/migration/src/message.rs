@@ -6,7 +6,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use shoal_resp::{Args, canonical_integer, write_command};
-use shoal_slots::{NodeId, SlotSet};
+use shoal_slots::{NodeId, SlotSet, UnixMillis};
 
 use crate::outcome::one_line;
 use crate::plan::MigrationId;
@@ -14,6 +14,8 @@ use crate::ranges::{RangeError, parse_slot_ranges, push_slot_ranges};
 
 /// The capability with which a node announces Shoal's extensions.
 const EXTENSIONS: &str = "shoal-1";
+/// The capability that precedes the time of [`Message::EmptyStart`].
+const EMPTY_START: &str = "shoal-empty-start";
 
 /// A `CLUSTER SYNCSLOTS` command.
 ///
@@ -78,6 +80,11 @@ pub enum Message {
     /// Extension, from a primary to its replicas: the deletions that follow remove the keys of these
     /// slots, which belong to another shard.
     Departed(Box<SlotSet>),
+    /// From the source to the target, and from there to its replicas and its AOF: the slots may have
+    /// lost their keys at this time, when a shard started without its data.
+    ///
+    /// This message is a form of `CAPA`, which any peer accepts.
+    EmptyStart(UnixMillis),
 }
 
 /// An invalid `CLUSTER SYNCSLOTS` command.
@@ -126,6 +133,10 @@ impl Message {
             b"REQUEST-FAILOVER" => Some(Self::RequestFailover),
             b"FAILOVER-GRANTED" => Some(Self::FailoverGranted),
             b"CONFIRM" => Some(Self::Confirm),
+            b"CAPA" if args.first() == Some(EMPTY_START.as_bytes()) => {
+                let time = args.get(1).and_then(canonical_integer);
+                time.map(UnixMillis).map(Self::EmptyStart)
+            }
             b"CAPA" => Some(Self::Capa {
                 extensions: args.iter().any(|arg| arg == EXTENSIONS.as_bytes()),
             }),
@@ -155,7 +166,7 @@ impl Message {
         match self {
             Self::Establish { .. } => "ESTABLISH",
             Self::Ack => "ACK",
-            Self::Capa { .. } => "CAPA",
+            Self::Capa { .. } | Self::EmptyStart(_) => "CAPA",
             Self::SnapshotEof => "SNAPSHOT-EOF",
             Self::RequestPause => "REQUEST-PAUSE",
             Self::Paused => "PAUSED",
@@ -198,6 +209,7 @@ impl Message {
             Self::Complete(id) | Self::ExportEnd(id) => args.extend(name(id)),
             Self::Departed(slots) => push_slot_ranges(slots, &mut args),
             Self::Capa { extensions: true } => args.push(EXTENSIONS.into()),
+            Self::EmptyStart(time) => args.extend([EMPTY_START.into(), time.0.to_string().into()]),
             Self::Processed(bytes) => args.push(bytes.to_string().into()),
             Self::Abort(reason) => args.push(one_line(reason.as_bytes()).into()),
             _ => {}

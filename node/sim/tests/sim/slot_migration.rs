@@ -4,6 +4,7 @@
 mod clients;
 mod copies;
 mod durability;
+mod empty_start;
 mod fault_runs;
 mod forwarding;
 mod interference;

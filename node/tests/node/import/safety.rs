@@ -8,7 +8,9 @@ use shoal_rdb::{Attributes, Writer, WriterConfig};
 use tempfile::TempDir;
 
 use super::{Cluster, import, succeeded};
-use crate::harness::{Client, REDIS_7, REDIS_8, Server, free_port, output_text, peers, run, shoal};
+use crate::harness::{
+    Client, REDIS_7, REDIS_8, Server, free_port, output_text, peers, run, shoal, words,
+};
 
 /// A source, a target and a directory for the state file.
 struct Setup {
@@ -439,6 +441,29 @@ fn import_with_replace_keeps_the_copy_after_a_loss_that_clients_have_refilled() 
     setup.run(&["MSET", "a", "1", "b", "2"]);
     assert_fails(&setup.import(&["--replace"]), "has lost most of its keys");
     assert_eq!(setup.cluster.text(&["GET", "key"]), "value");
+}
+
+#[test]
+fn import_with_replace_keeps_the_copy_after_a_refilled_loss_of_a_shard_that_has_left() {
+    let mut source = Cluster::start();
+    let cluster = Cluster::start();
+    let home = TempDir::new().unwrap();
+    let address = source.address();
+    source.0[1].ok(&["SET", "a", "only copy"]);
+    succeeded(&import(&address, &cluster, home.path(), &[]));
+    source.0[1].kill();
+    source.0[1].restart();
+    let [heir, emptied] = &source.0;
+    for node in [heir, emptied] {
+        (node.client()).wait_for_text(&["CLUSTER", "INFO"], "cluster_state:ok");
+    }
+    let id = heir.client().text(&["CLUSTER", "MYID"]);
+    let migrate = format!("CLUSTER MIGRATESLOTS SLOTSRANGE 8192 16383 NODE {id}");
+    emptied.ok(&words(&migrate));
+    (heir.client()).wait_until(&["SET", "{a}new", "1"], |reply| reply == "OK");
+    let output = import(&address, &cluster, home.path(), &["--replace"]);
+    assert_fails(&output, "has lost most of its keys");
+    assert_eq!(cluster.text(&["GET", "a"]), "only copy");
 }
 
 #[test]

@@ -377,6 +377,31 @@ fn backup_with_keep_notices_a_loss_that_clients_have_refilled() {
     assert_backup_before_a_loss_stays(&[200, 200]);
 }
 
+#[test]
+fn backup_with_keep_notices_a_refilled_loss_of_a_shard_that_is_drained_since() {
+    let conf = [&CONF[..], &["save \"\""]].concat();
+    let nodes = Vec::from_iter((0..2).map(|_| Node::start(shoal(), &conf)));
+    let mut source = Cluster::form_with_primaries(nodes, 2);
+    let home = tempfile::tempdir().unwrap();
+    let member = source.nodes[0].address();
+    let back_up = || execute(&["backup", &member, path_of(&home), "--keep", "1"]);
+    let keys = keys_in("key", 0..=16383, 100);
+    let mut client = source.client();
+    for key in &keys {
+        assert_eq!(client.text(&["SET", key, "1"]), "OK");
+    }
+    back_up();
+    source.nodes[1].kill();
+    source.nodes[1].restart();
+    source.wait_until_healthy();
+    execute(&["remove-shard", &member, &source.nodes[1].address()]);
+    for key in &keys {
+        source.nodes[0].ok(&["SET", key, "2"]);
+    }
+    assert_contains!(back_up(), "is the last backup before");
+    assert_eq!(home.path().read_dir().unwrap().count(), 2);
+}
+
 /// Takes a backup with each of these numbers of keys after a restart without data.
 fn assert_backup_before_a_loss_stays(later_keys: &[usize]) {
     let (mut node, home) = (

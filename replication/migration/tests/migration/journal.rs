@@ -1,6 +1,7 @@
 //! The replicated record of which keys are copies.
 
 use shoal_migration::{Direction, Journal, Message, MessageError, SlotSet};
+use shoal_slots::UnixMillis;
 
 use crate::common::{encode, id, node, slots};
 
@@ -109,4 +110,17 @@ fn truncated_journal_is_rejected_and_keeps_earlier_records() {
         assert_eq!(result, Err(MessageError::Syntax));
         assert_eq!(journal.records().len(), 1);
     }
+}
+
+#[test]
+fn latest_empty_start_is_kept_without_any_record() {
+    let mut journal = Journal::default();
+    for time in [5, 9, 7] {
+        journal.apply(&Message::EmptyStart(UnixMillis(time)));
+    }
+    let mut restored = Journal::default();
+    restored.decode(&journal.encode()).unwrap();
+    assert_eq!(restored.empty_start(), Some(UnixMillis(9)));
+    restored.clear_empty_start();
+    assert_eq!(restored, Journal::default());
 }

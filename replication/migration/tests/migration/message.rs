@@ -48,6 +48,7 @@ fn every_message_round_trips() {
         Message::ExportBegin { id, slots },
         Message::ExportEnd(id),
         Message::Departed(Box::new(shoal_migration::SlotSet::full())),
+        Message::EmptyStart(shoal_slots::UnixMillis(1_800_000_000_000)),
     ];
     for message in PLAIN.map(|(message, _)| message).into_iter().chain(others) {
         assert_eq!(decode(&encode(&message)), Ok(message));

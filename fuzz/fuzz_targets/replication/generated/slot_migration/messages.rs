@@ -2,6 +2,7 @@
 //! refused with the right error after damage.
 
 use shoal_migration::{Args, Message, MessageError, MigrationId, RangeError, Slot, SlotSet};
+use shoal_slots::UnixMillis;
 
 use super::basics::{any_case, node, slices, words};
 use super::draw::Draw;
@@ -115,6 +116,11 @@ fn message(draw: &mut Draw) -> (Message, &'static str, Vec<(&'static str, String
             Message::Capa { extensions: true },
             "CAPA",
             vec![("", "shoal-1".into())],
+        ),
+        11 => (
+            Message::EmptyStart(UnixMillis(number.cast_signed())),
+            "CAPA",
+            vec![("", format!("shoal-empty-start {number}"))],
         ),
         _ => {
             let (message, name) = draw.pick(&[

@@ -36,6 +36,9 @@ fn apply(plane: &mut DataPlane, client: ClientId, request: Request<'_>) -> Resul
     session.last_command = Some(spec);
     if Message::is_syncslots(args) {
         let message = Message::parse(args).map_err(|error| Failure::Protocol(error.to_string()))?;
+        if let Message::EmptyStart(time) = message {
+            job.empty_start = Some(time);
+        }
         // Valkey sends the changes as if database 0 were selected, even if its snapshot has ended
         // in another database.
         if message == Message::SnapshotEof && !job.machine.has_extensions() {

@@ -236,6 +236,7 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
             mark_diverged(plane, "the node was reset");
             guard::disown(plane);
             plane.replication.lineage.empty_start = None;
+            plane.resharding.slot_migrations.clear_empty_start();
             plane.keyspace.flush(None);
             plane.persistence.dirty += 1;
             scheduler::save_reset(plane);

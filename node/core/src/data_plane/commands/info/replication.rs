@@ -67,8 +67,12 @@ pub(super) fn replication(plane: &DataPlane, caller: Flags) -> Lines {
         "repl_backlog_first_byte_offset": backlog.map_or(0, |backlog| backlog.start().0 + 1),
         "repl_backlog_histlen": backlog.map_or(0, Backlog::len),
     });
-    let empty_start = plane.replication.lineage.empty_start;
-    lines.extend(lines! { "empty_start_ms": empty_start.map_or(0, |time| time.0) });
+    let own = plane.replication.lineage.empty_start;
+    let latest = plane.resharding.slot_migrations.latest_empty_start(own);
+    lines.extend(lines! {
+        "empty_start_ms": latest.map_or(0, |time| time.0),
+        "own_empty_start_ms": own.map_or(0, |time| time.0),
+    });
     lines.extend(plane.replication.comparison.lines(primary, now.instant));
     lines.extend(sync::info_lines(
         &plane.replication,

@@ -2,7 +2,7 @@
 
 use shoal_config::REDIS_VERSION;
 use shoal_keyspace::CommandWriter;
-use shoal_migration::Journal;
+use shoal_migration::{Journal, Message};
 use shoal_rdb::{Family, VERSION_MAX, Writer, WriterConfig};
 use shoal_replication::SnapshotFilter;
 use shoal_slots::{Now, UnixMillis};
@@ -107,7 +107,7 @@ impl Header<'_> {
         if self.databases.is_used() {
             writer.aux(b"shoal-databases", self.databases.to_string().as_bytes());
         }
-        if !self.journal.records().is_empty() {
+        if *self.journal != Journal::default() {
             writer.aux(JOURNAL_AUX, &self.journal.encode());
         }
         if purpose.filter() != SnapshotFilter::Nothing {
@@ -125,7 +125,9 @@ impl Header<'_> {
         if with_time {
             writer.timestamp(self.now.unix().secs());
         }
-        for message in self.journal.messages() {
+        // An empty start never ends, and would keep older versions of Redis from loading any base.
+        let messages = self.journal.messages();
+        for message in messages.filter(|message| !matches!(message, Message::EmptyStart(_))) {
             let args = message.to_args();
             writer.command(&Vec::from_iter(args.iter().map(Vec::as_slice)));
         }

@@ -45,6 +45,10 @@ impl Copies {
         &self.journal
     }
 
+    pub(super) const fn clear_empty_start(&mut self) {
+        self.journal.clear_empty_start();
+    }
+
     pub(super) fn due(&self) -> Option<Instant> {
         (self.is_deleting() && self.more_to_delete).then_some(Instant::ORIGIN)
     }

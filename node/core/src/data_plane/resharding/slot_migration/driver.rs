@@ -99,6 +99,12 @@ impl SlotMigrator<'_> {
         if !was_copying && job.machine.wants_changes() {
             let plan = Box::new(job.machine.plan().clone());
             self.outbox.send_to_control(ToControl::ExportAccepted(plan));
+            let own = self.replication.lineage.empty_start;
+            if let Some(time) = self.resharding.slot_migrations.latest_empty_start(own) {
+                let mut command = Vec::new();
+                Message::EmptyStart(time).encode(&mut command);
+                job.machine.send_changes(command.into());
+            }
         }
         if job.take_target_failover(&self.env.view) {
             let id = job.machine.plan().id;
@@ -303,6 +309,9 @@ impl SlotMigrator<'_> {
         if let ReplicationWait::Requested { complete } = job.replication
             && self.may_propagate()
         {
+            if let Some(time) = job.empty_start.take() {
+                self.journal(&Message::EmptyStart(time));
+            }
             if complete {
                 self.journal(&Message::Complete(job.plan.id));
             }

@@ -3,7 +3,7 @@
 use shoal_keyspace::Keyspace;
 use shoal_migration::{Import, Message, MigrationConfig, Plan};
 use shoal_replication::{Primary, ReplicaStage};
-use shoal_slots::{ClusterState, ClusterView, Now, ReplOffset, Role, ViewNode};
+use shoal_slots::{ClusterState, ClusterView, Now, ReplOffset, Role, UnixMillis, ViewNode};
 
 use super::status::{Entry, Progress};
 use crate::data_plane::base::ClientId;
@@ -45,6 +45,8 @@ pub(crate) struct ImportJob {
     /// The source's connection.
     pub(super) client: ClientId,
     pub(super) replication: ReplicationWait,
+    /// The source's empty start, until it is in the journal.
+    pub(crate) empty_start: Option<UnixMillis>,
     pub(super) entry: Entry,
     pub(super) save: Save,
     /// Whether the source has changed a key since the snapshot was requested.
@@ -69,6 +71,7 @@ impl ImportJob {
             plan,
             client,
             replication: ReplicationWait::Idle,
+            empty_start: None,
             entry,
             save: Save::None,
             has_unsaved_changes: false,
