@@ -15,9 +15,8 @@ pub enum Lineage {
 }
 
 impl Lineage {
-    /// The field of `INFO` with the time of a shard's *empty start*, at which it, or a shard whose
-    /// slots it has imported, last began without its data. The value is 0 if there was none. Only
-    /// Shoal records that.
+    /// The field of `INFO` with the time of a shard's *empty start*, at which it last began without
+    /// its data. The value is 0 if there was none. Only Shoal records that.
     pub const EMPTY_START_FIELD: &str = "empty_start_ms";
 
     /// Returns the lineage of a primary that does not continue the history of a copy. `known` has the

@@ -1,7 +1,6 @@
 //! The queries for a node's role, slots and cluster.
 
 use std::collections::BTreeSet;
-use std::num::NonZeroU64;
 use std::rc::Rc;
 
 use shoal_gossip::nodes_conf::{NodeLine, OpenSlot};
@@ -144,15 +143,8 @@ fn standalone_mark(info: &Info, asked: UnixMillis, time: UnixMillis) -> Option<M
         migrating: Vec::new(),
         importing: Vec::new(),
         unsharded: None,
-        empty_start: own_empty_start(info),
+        empty_start: info.number(Lineage::EMPTY_START_FIELD),
     })
-}
-
-/// Returns a shard's empty start without those that it has imported, which the archive has with the
-/// shards on which they happened. Earlier releases import none.
-fn own_empty_start(info: &Info) -> Option<NonZeroU64> {
-    let own = info.number::<u64>("own_empty_start_ms");
-    NonZeroU64::new(own.or_else(|| info.number(Lineage::EMPTY_START_FIELD))?)
 }
 
 fn own_line(reply: &Frame) -> Option<NodeLine> {

@@ -15,8 +15,9 @@ const RETRY_DELAY: Duration = Duration::from_secs(10);
 pub(crate) struct DisputeFile {
     /// Whether `dir` has been searched for the file of an earlier process.
     is_listed: bool,
-    /// The path of the file, if it exists or is being created.
-    path: Option<String>,
+    /// The paths of the files that exist or are being created. A restart may load the data under an
+    /// earlier `dir` or `dbfilename`, so each file stays until the dispute ends.
+    paths: Vec<String>,
     retry_at: Instant,
 }
 
@@ -30,41 +31,47 @@ impl DisputeFile {
         let own = path.rsplit('/').next().unwrap_or_default().as_bytes();
         let exists = matches!(result, Ok(DiskDone::Read { bytes })
             if bytes.split(|byte| *byte == 0).any(|name| name == own));
-        self.path = exists.then_some(path);
+        self.paths.extend(exists.then_some(path));
         exists
     }
 
-    /// Creates, moves or removes the file to match `is_disputed` and the options.
+    /// Creates or removes files to match `is_disputed` and the options.
     pub(crate) fn update(&mut self, is_disputed: bool, config: &Config, outbox: &mut Outbox) {
-        let wanted = is_disputed.then(|| path(config));
-        if !self.is_listed || wanted == self.path || outbox.now.instant < self.retry_at {
+        if !self.is_listed || outbox.now.instant < self.retry_at {
             return;
         }
-        if let Some(to) = wanted.clone() {
-            let file = outbox.new_file_key();
-            let from = format!("{to}.new");
-            let path = from.clone();
-            for operation in [
-                DiskOperation::Create { file, path },
-                DiskOperation::Close { file },
-            ] {
-                outbox.submit_disk_op(Lane::Snapshot, operation, DiskPurpose::Cleanup);
+        if !is_disputed {
+            // A file that stays behind only makes the next process set its data aside needlessly.
+            for path in self.paths.drain(..) {
+                let remove = DiskOperation::Remove { path };
+                outbox.submit_disk_op(Lane::Snapshot, remove, DiskPurpose::Cleanup);
             }
-            // The rename syncs the directory.
-            let rename = DiskOperation::Rename { from, to };
-            outbox.submit_disk_op(Lane::Snapshot, rename, DiskPurpose::DisputeFile);
+            return;
         }
-        // A file that stays behind only makes the next process set its data aside needlessly.
-        if let Some(path) = core::mem::replace(&mut self.path, wanted) {
-            let remove = DiskOperation::Remove { path };
-            outbox.submit_disk_op(Lane::Snapshot, remove, DiskPurpose::Cleanup);
+        let to = path(config);
+        if self.paths.last() == Some(&to) {
+            return;
         }
+        self.paths.retain(|path| *path != to);
+        self.paths.push(to.clone());
+        let file = outbox.new_file_key();
+        let from = format!("{to}.new");
+        let path = from.clone();
+        for operation in [
+            DiskOperation::Create { file, path },
+            DiskOperation::Close { file },
+        ] {
+            outbox.submit_disk_op(Lane::Snapshot, operation, DiskPurpose::Cleanup);
+        }
+        // The rename syncs the directory.
+        let rename = DiskOperation::Rename { from, to };
+        outbox.submit_disk_op(Lane::Snapshot, rename, DiskPurpose::DisputeFile);
     }
 
     /// Handles the result of the file's creation.
     pub(crate) fn handle_created(&mut self, result: &DiskResult, outbox: &mut Outbox) {
         if let Err(error) = result {
-            self.path = None;
+            self.paths.pop();
             self.retry_at = outbox.now.instant + RETRY_DELAY;
             let text = format!("Cannot record that the copies of the data differ: {error}");
             outbox.log(LogLevel::Warning, text);

@@ -189,7 +189,7 @@ fn disputed_replica_sets_its_data_aside_after_a_restart_too() {
 }
 
 #[test]
-fn mark_of_a_dispute_follows_dbfilename() {
+fn mark_of_a_dispute_covers_the_old_and_the_new_dbfilename() {
     let (mut world, [primary, replica, absent]) = counted("enable-protected-configs yes\n");
     world.kill(absent);
     world.corrupt_memory(primary, &WRONG);
@@ -200,10 +200,9 @@ fn mark_of_a_dispute_follows_dbfilename() {
     pass(&mut world, Duration::from_secs(1));
     let paths = world.files(replica).into_iter().map(|(path, _)| path);
     let marks = Vec::from_iter(paths.filter(|path| path.contains(".disputed")));
-    assert!(
-        marks.len() == 1 && marks[0].ends_with("other.rdb.disputed"),
-        "{marks:?}"
-    );
+    for name in ["dump.rdb.disputed", "other.rdb.disputed"] {
+        assert!(marks.iter().any(|path| path.ends_with(name)), "{marks:?}");
+    }
 }
 
 #[test]
