@@ -11,26 +11,36 @@ pub(super) fn is_between(older: &Manifest, newer: &Manifest) -> bool {
     let (mut other_old, mut other_new) = (Vec::new(), Vec::from_iter(&newer.shards));
     for old in &older.shards {
         match other_new.iter().position(|new| new.slots == old.slots) {
-            Some(index) if is_lost(&[old], &[other_new.swap_remove(index)]) => return true,
+            Some(index) if is_lost(older, &[old], &[other_new.swap_remove(index)]) => return true,
             Some(_) => {}
             None => other_old.push(old),
         }
     }
-    is_lost(&other_old, &other_new)
+    is_lost(older, &other_old, &other_new)
 }
 
-fn is_lost(old: &[&Shard], new: &[&Shard]) -> bool {
-    match (
-        counts(old, |shard| &shard.before),
-        counts(new, |shard| &shard.after),
-    ) {
-        (Some(old), Some(new)) => old.is_lost(&new),
+/// Compares the shards `old`, which belong to `older`, with their successors.
+fn is_lost(older: &Manifest, old: &[&Shard], new: &[&Shard]) -> bool {
+    let old_holders = holders(old, |shard| &shard.before);
+    let (Some(old_holders), Some(mut new_holders)) =
+        (old_holders, holders(new, |shard| &shard.after))
+    else {
         // A backup of an earlier release has only sizes, and no proof that the process is the same.
-        _ => size("old", old).is_lost(&size("new", new)),
+        return size("old", old).is_lost(&size("new", new));
+    };
+    // A migration may have brought the record of any shard, even if the slots have since returned.
+    let counts = older
+        .shards
+        .iter()
+        .filter_map(|shard| shard.before.as_ref());
+    let known = Vec::from_iter(counts.filter_map(|count| count.empty_start_ms));
+    for holder in &mut new_holders {
+        holder.empty_start.take_if(|start| known.contains(start));
     }
+    Origin::from_iter(old_holders).is_lost(&Origin::from_iter(new_holders))
 }
 
-fn counts(shards: &[&Shard], count: fn(&Shard) -> &Option<KeyCount>) -> Option<Origin> {
+fn holders(shards: &[&Shard], count: fn(&Shard) -> &Option<KeyCount>) -> Option<Vec<Holder>> {
     let counts = shards.iter().map(|shard| count(shard).clone());
     let holder = |count: KeyCount| Holder::new(count.holder, count.keys, count.empty_start_ms);
     counts.map(|count| count.map(holder)).collect()
@@ -92,6 +102,22 @@ mod tests {
             [("a", 100), ("a", 100), ("b", 1)].map(|(holder, keys)| backup(&[("0", holder, keys)]));
         during.shards[0].after = after.shards[0].before.clone();
         assert!(is_between(&before, &during) && is_between(&during, &after));
+    }
+
+    #[test]
+    fn earlier_empty_start_of_another_shard_is_no_loss() {
+        let with_starts = |holder, starts: [u64; 2]| {
+            let mut backup = backup(&[("0", holder, 100), ("1", "b", 100)]);
+            for (shard, start) in backup.shards.iter_mut().zip(starts) {
+                for count in shard.before.iter_mut().chain(&mut shard.after) {
+                    count.empty_start_ms = Some(start);
+                }
+            }
+            backup
+        };
+        let older = with_starts("a", [0, 5]);
+        assert!(!is_between(&older, &with_starts("c", [5, 5])));
+        assert!(is_between(&older, &with_starts("c", [7, 5])));
     }
 
     #[test]
