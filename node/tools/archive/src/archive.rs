@@ -193,6 +193,18 @@ impl Archive {
         }
     }
 
+    /// Returns the first empty start after `time` that the track of `snapshot` has imported.
+    pub(crate) async fn imported_empty_start(
+        &self,
+        snapshot: &Snapshot,
+        time: u64,
+    ) -> Result<Option<u64>> {
+        let prefix = snapshot.imported_empty_start_prefix();
+        let after = snapshot.imported_empty_start_name(time);
+        let names = self.store.list(&prefix, Some(after), 1).await?;
+        Ok((names.first()).and_then(|name| name.strip_prefix(&prefix)?.parse().ok()))
+    }
+
     pub(crate) async fn libraries(&self, segment: Option<Series>) -> Result<Libraries> {
         let Some(name) = segment.map(|it| it.name(0)) else {
             return Ok(Libraries::default());

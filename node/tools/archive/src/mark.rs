@@ -49,6 +49,8 @@ pub struct Mark {
     pub unsharded: Option<DatabaseSet>,
     /// The shard's empty start, if it has had one. An archive stores it beside the snapshot instead.
     pub(crate) empty_start: Option<NonZeroU64>,
+    /// The latest empty start that has come with imported slots. It is stored in the same way.
+    pub(crate) imported_empty_start: Option<NonZeroU64>,
 }
 
 /// Slot 0, which stands for all keys of a standalone server.

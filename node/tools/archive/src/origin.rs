@@ -6,7 +6,7 @@
 use shoal_observer::Info;
 use shoal_slots::Address;
 
-use crate::lineage::Lineage;
+use crate::lineage::{Lineage, latest_empty_start};
 
 /// The primaries of a source at one time.
 #[derive(Debug)]
@@ -24,7 +24,7 @@ pub struct Holder {
     pub address: Option<Address>,
     /// The number of keys.
     pub keys: u64,
-    /// The value of [`Lineage::EMPTY_START_FIELD`].
+    /// The value of [`Lineage::EMPTY_START_FIELD`], or a later one that has come with imported slots.
     pub empty_start: Option<u64>,
 }
 
@@ -67,7 +67,7 @@ impl Origin {
             Some(Holder {
                 id: info.get("run_id")?.to_owned(),
                 keys: sum(info.databases(), |(_, keys)| keys),
-                empty_start: info.number(Lineage::EMPTY_START_FIELD),
+                empty_start: latest_empty_start(info),
                 ..Holder::default()
             })
         };

@@ -17,7 +17,7 @@ use shoal_slots::{
 use crate::connection::{Connection, text};
 use crate::error::Result;
 use crate::io::Io;
-use crate::lineage::Lineage;
+use crate::lineage::{IMPORTED_EMPTY_START_FIELD, Lineage};
 use crate::link::{Link, LinkError};
 use crate::mark::Mark;
 
@@ -144,6 +144,7 @@ fn standalone_mark(info: &Info, asked: UnixMillis, time: UnixMillis) -> Option<M
         importing: Vec::new(),
         unsharded: None,
         empty_start: info.number(Lineage::EMPTY_START_FIELD),
+        imported_empty_start: info.number(IMPORTED_EMPTY_START_FIELD),
     })
 }
 

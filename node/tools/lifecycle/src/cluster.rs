@@ -158,7 +158,7 @@ impl Node {
         &self.status.run_id
     }
 
-    /// Returns the field `empty_start_ms` of the node's reply to `INFO`.
+    /// Returns the later of `empty_start_ms` and `imported_empty_start_ms` in the node's reply to `INFO`.
     #[doc(hidden)]
     #[must_use]
     pub const fn empty_start_ms(&self) -> Option<u64> {

@@ -216,7 +216,8 @@ impl Status {
             options: options.map(|it| (text_of(it.0), text_of(it.1))).collect(),
             voters: voters.map(|it| Voters::parse(&it)).unwrap_or_default(),
             run_id: info.get("run_id").unwrap_or_default().into(),
-            empty_start_ms: info.number("empty_start_ms"),
+            empty_start_ms: (info.number("empty_start_ms"))
+                .max(info.number("imported_empty_start_ms")),
             restart_problem: (info.get(RESTART_PROBLEM)).map(|text| printable(text.as_bytes())),
             restart_changes: (info.get(RESTART_CHANGES).into_iter())
                 .flat_map(|names| names.split(','))

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use shoal_slots::Instant;
 
 use crate::error::Result;
-use crate::format::{Index, Series, Snapshot, encode, index_name, seal};
+use crate::format::{Index, Series, encode, index_name, seal};
 use crate::io::{Io, Job};
 use crate::receipt;
 use crate::store::Store;
@@ -85,8 +85,7 @@ impl Uploads {
         }
     }
 
-    pub(super) fn push_empty_start(&mut self, snapshot: &Snapshot, time: u64) {
-        let name = snapshot.empty_start_name();
+    pub(super) fn push_empty_start(&mut self, name: String, time: u64) {
         self.push(seal(&name, &encode(&time)), name, None);
     }
 

@@ -1,5 +1,6 @@
 //! Turns the changes of a track into segments.
 
+use core::num::NonZeroU64;
 use core::time::Duration;
 
 use shoal_capture::{Change, Command, Position};
@@ -142,6 +143,7 @@ pub(super) struct TrackWriter {
     libraries: Libraries,
     /// Whether this archiver has stored the empty start beside the current snapshot.
     has_saved_empty_start: bool,
+    saved_imported_start: Option<NonZeroU64>,
     records: Vec<u8>,
 }
 
@@ -157,6 +159,7 @@ impl TrackWriter {
             repair_pause: REPAIR_PAUSE_MIN,
             libraries,
             has_saved_empty_start: false,
+            saved_imported_start: None,
             records: Vec::new(),
         }
     }
@@ -236,14 +239,21 @@ impl TrackWriter {
         // Pruning deletes all segments that are older than the snapshot.
         self.state.libraries = None;
         self.has_saved_empty_start = false;
+        self.saved_imported_start = None;
     }
 
-    /// Stores the empty start that `mark` reports, once for each snapshot.
+    /// Stores the empty starts that `mark` reports, once for each snapshot.
     pub(super) fn save_empty_start(&mut self, mark: &Mark, uploads: &mut Uploads) {
         if let Some(time) = mark.empty_start
             && !core::mem::replace(&mut self.has_saved_empty_start, true)
         {
-            uploads.push_empty_start(&self.state.snapshot, time.get());
+            uploads.push_empty_start(self.state.snapshot.empty_start_name(), time.get());
+        }
+        if let Some(time) = mark.imported_empty_start
+            && self.saved_imported_start.replace(time) != Some(time)
+        {
+            let name = self.state.snapshot.imported_empty_start_name(time.get());
+            uploads.push_empty_start(name, time.get());
         }
     }
 

@@ -41,7 +41,7 @@ pub(crate) fn read_bytes<'a>(input: &mut &'a [u8]) -> Option<&'a [u8]> {
 
 /// Encodes a struct as the listed fields, in that order. A field after `;` is not stored.
 macro_rules! struct_codec {
-    ($type:ty: $($field:tt),+ $(; $omitted:ident)?) => {
+    ($type:ty: $($field:tt),+ $(; $($omitted:ident),+)?) => {
         impl $crate::format::Codec for $type {
             fn write(&self, out: &mut Vec<u8>) {
                 $($crate::format::Codec::write(&self.$field, out);)+
@@ -50,7 +50,7 @@ macro_rules! struct_codec {
             fn read(input: &mut &[u8]) -> Option<Self> {
                 Some(Self {
                     $($field: $crate::format::Codec::read(input)?,)+
-                    $($omitted: Default::default(),)?
+                    $($($omitted: Default::default(),)+)?
                 })
             }
         }
@@ -62,7 +62,7 @@ struct_codec!(Position: replid, offset, db);
 struct_codec!(Flush: time, db);
 struct_codec!(Listing: periods, flushes);
 struct_codec!(Mark: asked, time, node, epoch, replid, offset, slots, migrating, importing, unsharded;
-    empty_start);
+    empty_start, imported_empty_start);
 
 /// Encodes a type as a number, given the conversions in both directions.
 macro_rules! number_codec {

@@ -199,6 +199,16 @@ impl Snapshot {
         format!("{}-empty-start", self.keys.name(0))
     }
 
+    /// Returns the name of the object that records an imported empty start at `time`. A track can
+    /// import several, so the names contain the time, and sort by it.
+    pub(crate) fn imported_empty_start_name(&self, time: u64) -> String {
+        format!("{}{time:020}", self.imported_empty_start_prefix())
+    }
+
+    pub(crate) fn imported_empty_start_prefix(&self) -> String {
+        format!("{}-imported-", self.keys.name(0))
+    }
+
     /// Returns whether the archiver has found that a replay from this snapshot would fail.
     pub(crate) const fn is_broken(&self) -> bool {
         self.time.0 == 0
@@ -229,6 +239,7 @@ mod tests {
             importing: Vec::new(),
             unsharded: unsharded.parse().ok(),
             empty_start: None,
+            imported_empty_start: None,
         };
         Rc::new(Point {
             track: TrackId(time.unsigned_abs()),

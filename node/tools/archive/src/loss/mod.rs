@@ -274,14 +274,27 @@ impl Handover {
     }
 
     async fn empty_starts(&self, archive: &Archive) -> Result<EmptyStarts> {
-        let Some(old) = self.old.as_ref().filter(|_| !self.is_other_shard) else {
+        let Some(old) = &self.old else {
             return Ok(EmptyStarts::default());
         };
-        let Some(start) = archive.empty_start(&self.new.point.snapshot).await? else {
+        let snapshot = &self.new.point.snapshot;
+        let [from, until] = [old, &self.new].map(|part| part.point.mark.time.0.unsigned_abs());
+        // The former owner may have started empty, and passed on its slots, between the two marks.
+        let imported = archive.imported_empty_start(snapshot, from).await?;
+        if imported.is_some_and(|start| start <= until) {
+            return Ok(EmptyStarts {
+                old: Some(0),
+                new: imported,
+            });
+        }
+        if self.is_other_shard {
+            return Ok(EmptyStarts::default());
+        }
+        let Some(start) = archive.empty_start(snapshot).await? else {
             return Ok(EmptyStarts::default());
         };
         // An earlier release stores none, so its absence says nothing about an earlier start.
-        let is_later = start > old.point.mark.time.0.unsigned_abs();
+        let is_later = start > from;
         let known = archive.empty_start(&old.point.snapshot).await?;
         Ok(EmptyStarts {
             old: known.or(is_later.then_some(0)),

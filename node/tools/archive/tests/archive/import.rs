@@ -157,6 +157,15 @@ fn writer_that_resumes_while_the_target_stalls_postpones_the_cut_over() {
 
 #[test]
 fn slots_that_an_emptied_shard_has_handed_over_unseen_keep_their_copy() {
+    assert_unseen_handover_keeps_the_copy(false);
+}
+
+#[test]
+fn slots_that_a_refilled_shard_has_handed_over_unseen_keep_their_copy() {
+    assert_unseen_handover_keeps_the_copy(true);
+}
+
+fn assert_unseen_handover_keeps_the_copy(is_refilled: bool) {
     const EMPTIED: HostId = HostId(2);
     const INTACT: HostId = HostId(3);
     let mut world = clusters(&[
@@ -173,6 +182,10 @@ fn slots_that_an_emptied_shard_has_handed_over_unseen_keep_their_copy() {
     }
     world.run_for(Duration::from_secs(10)).unwrap();
     world.command(INTACT, &["MSET", "{c}1", "1", "{c}2", "2"]);
+    if !is_refilled {
+        // A start from an outdated file leaves no record, so only the counts show the loss.
+        world.command(EMPTIED, &["SAVE"]);
+    }
     world.command(EMPTIED, &["SET", "a", "1"]);
     let mut process = follow();
     run(&mut process, &mut world, 350);
@@ -182,6 +195,9 @@ fn slots_that_an_emptied_shard_has_handed_over_unseen_keep_their_copy() {
     world.lose_power(EMPTIED);
     world.restart(EMPTIED).unwrap();
     world.run_for(Duration::from_secs(4)).unwrap();
+    if is_refilled {
+        world.command(EMPTIED, &["SET", "a", "2"]);
+    }
     let id = world.id_of(SOURCE).unwrap();
     // The keys of the second shard must not hide the loss, although it is out of contact too.
     for (host, range) in [(EMPTIED, "10923 16383"), (INTACT, "5461 10922")] {
@@ -192,7 +208,11 @@ fn slots_that_an_emptied_shard_has_handed_over_unseen_keep_their_copy() {
 
     run(&mut process, &mut world, 500);
     let error = process.result.unwrap().unwrap_err().to_string();
-    assert!(error.contains("without their data"), "{error}");
+    let reason = match is_refilled {
+        true => "has started without its data",
+        false => "slots without their data",
+    };
+    assert!(error.contains(reason), "{error}");
     assert_eq!(target_keys(&world), 3);
 }
 

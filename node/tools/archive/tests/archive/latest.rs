@@ -66,6 +66,30 @@ fn latest_after_a_loss_that_clients_have_refilled_unseen_is_refused() {
 }
 
 #[test]
+fn latest_after_a_refilled_loss_of_a_shard_that_is_drained_unseen_is_refused() {
+    for is_lost in [false, true] {
+        let mut rig = Rig::new(start(2, 2, ""), start(1, 1, ""));
+        fill(&mut rig, "{b}", 20, 1);
+        rig.checkpoint();
+        rig.kill_archiver();
+        if is_lost {
+            restart(&mut rig);
+        }
+        fill(&mut rig, "{b}", 20, 2);
+        let id = rig.source.id_of(SECOND).unwrap();
+        let drain = format!("CLUSTER MIGRATESLOTS SLOTSRANGE 0 8191 NODE {id}");
+        on(&mut rig.source, FIRST, &drain);
+        rig.run(5000);
+        rig.start_archiver();
+        rig.checkpoint();
+        if is_lost {
+            assert_eq!(refusal(&mut rig).len(), 1);
+        }
+        assert_restores_the_source(&mut rig, is_lost);
+    }
+}
+
+#[test]
 fn empty_start_of_a_primary_whose_replica_takes_over_needs_no_consent() {
     let mut rig = Rig::new(start(6, 3, ""), start(1, 1, ""));
     let field = |rig: &mut Rig, name| {

@@ -68,10 +68,10 @@ pub(super) fn replication(plane: &DataPlane, caller: Flags) -> Lines {
         "repl_backlog_histlen": backlog.map_or(0, Backlog::len),
     });
     let own = plane.replication.lineage.empty_start;
-    let latest = plane.resharding.slot_migrations.latest_empty_start(own);
+    let imported = plane.resharding.slot_migrations.journal().empty_start();
     lines.extend(lines! {
-        "empty_start_ms": latest.map_or(0, |time| time.0),
-        "own_empty_start_ms": own.map_or(0, |time| time.0),
+        "empty_start_ms": own.map_or(0, |time| time.0),
+        "imported_empty_start_ms": imported.map_or(0, |time| time.0),
     });
     lines.extend(plane.replication.comparison.lines(primary, now.instant));
     lines.extend(sync::info_lines(

@@ -99,8 +99,8 @@ impl SlotMigrator<'_> {
         if !was_copying && job.machine.wants_changes() {
             let plan = Box::new(job.machine.plan().clone());
             self.outbox.send_to_control(ToControl::ExportAccepted(plan));
-            let own = self.replication.lineage.empty_start;
-            if let Some(time) = self.resharding.slot_migrations.latest_empty_start(own) {
+            let imported = self.resharding.slot_migrations.journal().empty_start();
+            if let Some(time) = self.replication.lineage.empty_start.max(imported) {
                 let mut command = Vec::new();
                 Message::EmptyStart(time).encode(&mut command);
                 job.machine.send_changes(command.into());

@@ -31,7 +31,7 @@ use shoal_migration::{
     Direction, Failure, Journal, Message, MigrationConfig, MigrationId, Owner, Plan, Record,
 };
 use shoal_resp::RequestError;
-use shoal_slots::{ClusterView, Instant, Now, Role, Slot, SlotSet, UnixMillis};
+use shoal_slots::{ClusterView, Instant, Now, Role, Slot, SlotSet};
 
 use super::key_migration::Credentials;
 use crate::data_plane::base::{ClientId, Outbox};
@@ -468,11 +468,6 @@ impl SlotMigrations {
     /// Forgets the empty start that has come with imported slots.
     pub(crate) const fn clear_empty_start(&mut self) {
         self.copies.clear_empty_start();
-    }
-
-    /// Returns the later of the shard's `own` empty start and the one that it has imported.
-    pub(crate) fn latest_empty_start(&self, own: Option<UnixMillis>) -> Option<UnixMillis> {
-        own.max(self.journal().empty_start())
     }
 
     /// Sets the reason with which a primary fails the imports that it finds in the journal.

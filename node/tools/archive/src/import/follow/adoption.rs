@@ -22,6 +22,8 @@ use crate::link::LinkError;
 /// The steps of an adoption, in order.
 #[derive(Clone)]
 pub(super) enum Adoption {
+    /// Looks for an empty start that has come with slots whose data may have been lost.
+    CheckEmptyStart,
     /// Marks the source's keys, of which it has `found` this many.
     Copy { scan: SourceScan, found: KeyCounts },
     /// Counts the keys that the target has in slots whose data may have been lost.
@@ -56,10 +58,10 @@ impl KeyCounts {
     }
 
     /// Returns the found and the `expected` number of keys, if those show a loss. Each set of
-    /// `doubted` slots is also judged alone, so that other slots cannot hide its loss.
-    fn shortfall(&self, expected: &Self, doubted: &[SlotSet]) -> Option<[u64; 2]> {
-        let all = [SlotSet::full()];
-        (all.iter().chain(doubted))
+    /// doubted `slots` is also judged alone, so that other slots cannot hide its loss.
+    fn shortfall(&self, expected: &Self, slots: &Slots) -> Option<[u64; 2]> {
+        let all = [slots.unexplained()];
+        (all.iter().chain(slots.doubted()))
             .map(|slots| [self.within(slots), expected.within(slots)])
             .find(|[found, expected]| *found < Lineage::Unrelated.keys_min(*expected))
     }
@@ -73,11 +75,6 @@ pub(super) enum StepError {
 }
 
 impl Adoption {
-    pub(super) const START: Self = Self::Copy {
-        scan: SourceScan::new(),
-        found: KeyCounts::ZERO,
-    };
-
     /// Handles the next group of keys, and returns the next state.
     pub(super) async fn step(
         mut self,
@@ -88,6 +85,22 @@ impl Adoption {
     ) -> Result<Self, StepError> {
         let (scope, slots) = (follower.scope, replay.slots());
         match &mut self {
+            Self::CheckEmptyStart => {
+                if !slots.unexplained().is_empty()
+                    && follower.has_missed_empty_start(&sampler.info().await?)
+                {
+                    let loss = format!(
+                        "The source {} has taken over slots from a shard that has started without \
+                         its data",
+                        sampler.address
+                    );
+                    follower.handle_loss(&loss).map_err(Stop::Fail)?;
+                }
+                return Ok(Self::Copy {
+                    scan: SourceScan::new(),
+                    found: KeyCounts::ZERO,
+                });
+            }
             Self::Copy { scan, found } => {
                 let is_copied = |db, name: &[u8]| slots.copying().contains(slots.of(db, name));
                 let Some((db, names)) = sampler.scan(scan, scope, is_copied).await? else {
@@ -107,7 +120,7 @@ impl Adoption {
             } => {
                 let Some((db, names)) = mirror.scan(scan, slots, &slots.unexplained()).await?
                 else {
-                    if let Some([found, expected]) = found.shortfall(expected, slots.doubted()) {
+                    if let Some([found, expected]) = found.shortfall(expected, slots) {
                         let loss = format!(
                             "The source {} has taken over slots without their data: it has {} \
                              instead of {expected}",

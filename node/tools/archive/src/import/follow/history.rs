@@ -6,7 +6,7 @@ use shoal_slots::{Address, Slot};
 
 use super::replay::Scope;
 use crate::import::report::plural;
-use crate::lineage::Lineage;
+use crate::lineage::latest_empty_start;
 use crate::origin::{Holder, Origin};
 
 /// The replication ID under which a shard was copied, and its last known number of keys.
@@ -25,7 +25,7 @@ impl History {
         Some(Self {
             replid: ReplId::parse(info.get("master_replid")?.as_bytes()).ok()?,
             keys: count_keys(info.databases(), scope),
-            empty_start: info.number(Lineage::EMPTY_START_FIELD),
+            empty_start: latest_empty_start(info),
             is_copied: false,
         })
     }
@@ -59,7 +59,7 @@ impl History {
 fn current_holder(address: &Address, info: &Info, scope: Scope) -> Holder {
     let id = info.get("master_replid").unwrap_or_default();
     let keys = count_keys(info.databases(), scope);
-    let mut holder = Holder::new(id, keys, info.number(Lineage::EMPTY_START_FIELD));
+    let mut holder = Holder::new(id, keys, latest_empty_start(info));
     holder.former_id = info.get("master_replid2").map(String::from);
     holder.address = Some(address.clone());
     holder

@@ -26,8 +26,10 @@ mod spooled;
 mod status;
 
 use core::time::Duration;
+use std::collections::BTreeSet;
 
 use shoal_keyspace::Extensions;
+use shoal_observer::Info;
 use shoal_slots::Address;
 
 use super::check::Contents;
@@ -40,6 +42,7 @@ use super::target::Target;
 use crate::database_map::DatabaseMap;
 use crate::error::Error;
 use crate::io::{Io, interruptible, suspend};
+use crate::lineage::{IMPORTED_EMPTY_START_FIELD, Lineage};
 use crate::writer::Writer;
 use history::{CopiedShard, History};
 use import_mode::{EnabledNodes, IMPORT_SOURCE};
@@ -117,6 +120,7 @@ pub(super) async fn run(
         next_writer: target.writer.successor(IMPORT_SOURCE),
         enabled: EnabledNodes::default(),
         histories: Vec::new(),
+        empty_starts: BTreeSet::new(),
         keeps_earlier_copy: false,
         restarts: 0,
     };
@@ -161,6 +165,8 @@ struct Follower {
     enabled: EnabledNodes,
     /// The shards that the previous session has copied.
     histories: Vec<CopiedShard>,
+    /// The empty starts of the source that precede the copy, or whose loss has been judged.
+    empty_starts: BTreeSet<u64>,
     /// Whether the session overwrites the copy of an earlier one, instead of deleting it first.
     keeps_earlier_copy: bool,
     restarts: u32,
@@ -208,6 +214,11 @@ impl Follower {
         self.next_writer = target.writer.successor(IMPORT_SOURCE);
         let source = self.survey().await.map_err(Stop::Restart)?;
         (self.check_histories(&source)).or_else(|loss| self.handle_loss(&loss))?;
+        for (_, info) in source.nodes() {
+            for field in [Lineage::EMPTY_START_FIELD, IMPORTED_EMPTY_START_FIELD] {
+                self.empty_starts.extend(info.number::<u64>(field));
+            }
+        }
         let mut mirror = Mirror::open(target, self).await?;
         if !self.keeps_earlier_copy {
             mirror.clear().await?;
@@ -233,6 +244,13 @@ impl Follower {
             }
         }
         history::check_gone(&self.histories, source.nodes(), self.scope)
+    }
+
+    /// Returns whether a primary's reply to `INFO` shows an imported empty start that is new.
+    fn has_missed_empty_start(&self, info: &Info) -> bool {
+        let known = Vec::from_iter(self.empty_starts.iter().copied().map(Some));
+        let imported = info.number(IMPORTED_EMPTY_START_FIELD);
+        Lineage::of_new_history(&known, imported) == Lineage::Lost
     }
 
     /// Reports that the source has lost its data. Fails with `--keep-copy`.

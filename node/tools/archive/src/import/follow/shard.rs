@@ -24,7 +24,7 @@ use crate::command::Dialect;
 use crate::import::KeyError;
 use crate::import::check::replica_error;
 use crate::io::Io;
-use crate::lineage::Lineage;
+use crate::lineage::latest_empty_start;
 use crate::link::LinkError;
 use crate::mark::{Mark, TrackId};
 use crate::writer::Refusal;
@@ -229,7 +229,7 @@ impl Shard {
                     && checkpoint.belongs_to(&self.replay)
                 {
                     history.keys = count_keys(info.databases(), follower.scope);
-                    history.empty_start = info.number(Lineage::EMPTY_START_FIELD);
+                    history.empty_start = latest_empty_start(info);
                 }
             }
             None if can_fail_over => {}
@@ -300,7 +300,7 @@ impl Shard {
             None if replay.slots().adopted().is_empty() => return Ok(false),
             None => {
                 replay.start_copy();
-                Some(Adoption::START)
+                Some(Adoption::CheckEmptyStart)
             }
             Some(Adoption::CatchUp(offset)) if replay.lag(offset) != Some(0) => return Ok(false),
             Some(Adoption::CatchUp(_)) => {
