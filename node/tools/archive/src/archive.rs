@@ -186,7 +186,10 @@ impl Archive {
 
     /// Returns the empty start of the data in `snapshot`, if that is stored.
     pub(crate) async fn empty_start(&self, snapshot: &Snapshot) -> Result<Option<u64>> {
-        let name = snapshot.empty_start_name();
+        self.read_empty_start(snapshot.empty_start_name()).await
+    }
+
+    async fn read_empty_start(&self, name: String) -> Result<Option<u64>> {
         match self.store.clone().get(name.clone()).await {
             Err(Error::Missing(_)) => Ok(None),
             object => (decode(&open(&name, &object?)?).map(Some)).ok_or(Error::Damaged(name)),
@@ -201,8 +204,10 @@ impl Archive {
     ) -> Result<Option<u64>> {
         let prefix = snapshot.imported_empty_start_prefix();
         let after = snapshot.imported_empty_start_name(time);
-        let names = self.store.list(&prefix, Some(after), 1).await?;
-        Ok((names.first()).and_then(|name| name.strip_prefix(&prefix)?.parse().ok()))
+        match self.store.list(&prefix, Some(after), 1).await?.pop() {
+            Some(name) => self.read_empty_start(name).await,
+            None => Ok(None),
+        }
     }
 
     pub(crate) async fn libraries(&self, segment: Option<Series>) -> Result<Libraries> {

@@ -12,7 +12,7 @@ use crate::archive::{Archive, READ_AHEAD};
 use crate::command::Effect;
 use crate::error::{Error, Result};
 use crate::event::Event;
-use crate::format::{Index, Records, Series, index_name, open};
+use crate::format::{Index, Records, Series, Snapshot, index_name, open};
 use crate::io::{Io, Job};
 use crate::renewals::Renewals;
 use crate::restore::{Evaluator, RestoreConfig};
@@ -127,13 +127,24 @@ impl Verifier<'_> {
         Ok(())
     }
 
+    async fn read_empty_starts(&self, snapshot: &Snapshot) -> Result<()> {
+        self.archive.empty_start(snapshot).await?;
+        let mut time = 0;
+        while let Some(next) = self.archive.imported_empty_start(snapshot, time).await?
+            && next > time
+        {
+            time = next;
+        }
+        Ok(())
+    }
+
     async fn read_segments(&mut self, index: &Index) -> Result<()> {
         self.renewals.add(index);
         let of_points = index.points.iter().map(|it| (it.snapshot, it.libraries));
         let of_tracks = index.tracks.iter().map(|it| (it.snapshot, it.libraries));
         for (snapshot, libraries) in of_points.chain(of_tracks) {
             if !self.seen.contains(&snapshot.keys.id)
-                && let Err(error) = self.archive.empty_start(&snapshot).await
+                && let Err(error) = self.read_empty_starts(&snapshot).await
             {
                 self.report(snapshot.keys.index, error).await?;
             }

@@ -202,7 +202,8 @@ impl Snapshot {
     /// Returns the name of the object that records an imported empty start at `time`. A track can
     /// import several, so the names contain the time, and sort by it.
     pub(crate) fn imported_empty_start_name(&self, time: u64) -> String {
-        format!("{}{time:020}", self.imported_empty_start_prefix())
+        let prefix = self.imported_empty_start_prefix();
+        format!("{prefix}{time:020}-empty-start")
     }
 
     pub(crate) fn imported_empty_start_prefix(&self) -> String {
