@@ -1,15 +1,7 @@
 //! The thresholds with which [`Origin`](crate::Origin) detects that a source has lost its data.
 
-use shoal_observer::Info;
-
 /// The field of `INFO` with the latest empty start of the shards from which slots have migrated.
 pub(crate) const IMPORTED_EMPTY_START_FIELD: &str = "imported_empty_start_ms";
-
-/// Returns the later of a primary's own empty start and the imported one, given its reply to `INFO`.
-pub(crate) fn latest_empty_start(info: &Info) -> Option<u64> {
-    let own = info.number(Lineage::EMPTY_START_FIELD);
-    own.max(info.number(IMPORTED_EMPTY_START_FIELD))
-}
 
 /// The relation of a source's replication history to the one from which a copy was made.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

@@ -6,7 +6,7 @@
 use shoal_observer::Info;
 use shoal_slots::Address;
 
-use crate::lineage::{Lineage, latest_empty_start};
+use crate::lineage::{IMPORTED_EMPTY_START_FIELD, Lineage};
 
 /// The primaries of a source at one time.
 #[derive(Debug)]
@@ -64,10 +64,11 @@ impl Origin {
     /// Describes the processes with these replies to `INFO`.
     pub fn of<'a>(infos: impl IntoIterator<Item = &'a Info>) -> Self {
         let process = |info: &Info| {
+            let own_start = info.number(Lineage::EMPTY_START_FIELD);
             Some(Holder {
                 id: info.get("run_id")?.to_owned(),
                 keys: sum(info.databases(), |(_, keys)| keys),
-                empty_start: latest_empty_start(info),
+                empty_start: own_start.max(info.number(IMPORTED_EMPTY_START_FIELD)),
                 ..Holder::default()
             })
         };

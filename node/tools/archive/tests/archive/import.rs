@@ -217,6 +217,36 @@ fn assert_unseen_handover_keeps_the_copy(is_refilled: bool) {
 }
 
 #[test]
+fn unseen_handover_from_a_restarted_shard_without_keys_is_no_loss() {
+    const RESTARTED: HostId = HostId(2);
+    let mut world = clusters(&[
+        (TARGET, "0", "16383"),
+        (SOURCE, "0", "8191"),
+        (RESTARTED, "8192", "16383"),
+    ]);
+    let peer = ArchiveProcess::address(RESTARTED);
+    let port = peer.port.to_string();
+    world.command(SOURCE, &["CLUSTER", "MEET", &peer.host, &port]);
+    world.run_for(Duration::from_secs(10)).unwrap();
+    world.command(SOURCE, &["SET", "b", "1"]);
+    let mut process = follow();
+    run(&mut process, &mut world, 350);
+
+    world.lose_power(RESTARTED);
+    world.restart(RESTARTED).unwrap();
+    world.run_for(Duration::from_secs(4)).unwrap();
+    world.command(RESTARTED, &["SET", "a", "1"]);
+    let id = world.id_of(SOURCE).unwrap();
+    let migrate = format!("CLUSTER MIGRATESLOTS SLOTSRANGE 8192 16383 NODE {id}");
+    world.command(RESTARTED, &Vec::from_iter(migrate.split(' ')));
+    world.run_for(Duration::from_secs(2)).unwrap();
+
+    run(&mut process, &mut world, 500);
+    assert_eq!(process.result, None);
+    assert_eq!(target_keys(&world), 2);
+}
+
+#[test]
 fn late_write_is_reported_although_the_target_stalls_during_the_watch() {
     let mut world = two_clusters();
     let mut process = follow();

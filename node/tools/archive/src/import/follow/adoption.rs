@@ -81,20 +81,19 @@ impl Adoption {
         replay: &mut Replay,
         sampler: &mut Sampler,
         mirror: &mut Mirror,
-        follower: &Follower,
+        follower: &mut Follower,
     ) -> Result<Self, StepError> {
         let (scope, slots) = (follower.scope, replay.slots());
         match &mut self {
             Self::CheckEmptyStart => {
-                if !slots.unexplained().is_empty()
-                    && follower.has_missed_empty_start(&sampler.info().await?)
-                {
-                    let loss = format!(
-                        "The source {} has taken over slots from a shard that has started without \
-                         its data",
-                        sampler.address
-                    );
-                    follower.handle_loss(&loss).map_err(Stop::Fail)?;
+                let unexplained = slots.unexplained();
+                if !unexplained.is_empty() {
+                    let info = sampler.info().await?;
+                    if follower.empty_starts.has_new_import(&info) {
+                        let has_copy = has_keys(mirror, slots, &unexplained).await?;
+                        let address = &sampler.address;
+                        (follower.judge_import(address, &info, has_copy)).map_err(Stop::Fail)?;
+                    }
                 }
                 return Ok(Self::Copy {
                     scan: SourceScan::new(),
@@ -143,6 +142,17 @@ impl Adoption {
         }
         Ok(self)
     }
+}
+
+/// Returns whether the target has any key in `wanted`.
+async fn has_keys(mirror: &mut Mirror, slots: &Slots, wanted: &SlotSet) -> Result<bool, Stop> {
+    let mut scan = mirror.start_scan(None, wanted).await?;
+    while let Some((_, names)) = mirror.scan(&mut scan, slots, wanted).await? {
+        if !names.is_empty() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 fn invalidate(replay: &mut Replay, db: u32, names: Vec<Bytes>) -> Result<(), Stop> {

@@ -1,12 +1,14 @@
 //! What the import has copied from each shard, in the terms of [`Origin`].
 
+use std::collections::BTreeSet;
+
 use shoal_capture::ReplId;
 use shoal_observer::Info;
 use shoal_slots::{Address, Slot};
 
 use super::replay::Scope;
 use crate::import::report::plural;
-use crate::lineage::latest_empty_start;
+use crate::lineage::{IMPORTED_EMPTY_START_FIELD, Lineage};
 use crate::origin::{Holder, Origin};
 
 /// The replication ID under which a shard was copied, and its last known number of keys.
@@ -25,7 +27,7 @@ impl History {
         Some(Self {
             replid: ReplId::parse(info.get("master_replid")?.as_bytes()).ok()?,
             keys: count_keys(info.databases(), scope),
-            empty_start: latest_empty_start(info),
+            empty_start: info.number(Lineage::EMPTY_START_FIELD),
             is_copied: false,
         })
     }
@@ -59,10 +61,33 @@ impl History {
 fn current_holder(address: &Address, info: &Info, scope: Scope) -> Holder {
     let id = info.get("master_replid").unwrap_or_default();
     let keys = count_keys(info.databases(), scope);
-    let mut holder = Holder::new(id, keys, latest_empty_start(info));
+    let mut holder = Holder::new(id, keys, info.number(Lineage::EMPTY_START_FIELD));
     holder.former_id = info.get("master_replid2").map(String::from);
     holder.address = Some(address.clone());
     holder
+}
+
+/// The empty starts of the source that precede the copy, or that have been judged. Each method takes
+/// a primary's reply to `INFO`.
+#[derive(Default)]
+pub(super) struct KnownEmptyStarts(BTreeSet<u64>);
+
+impl KnownEmptyStarts {
+    pub(super) fn add_own(&mut self, info: &Info) {
+        self.0
+            .extend(info.number::<u64>(Lineage::EMPTY_START_FIELD));
+    }
+
+    pub(super) fn add_import(&mut self, info: &Info) {
+        self.0
+            .extend(info.number::<u64>(IMPORTED_EMPTY_START_FIELD));
+    }
+
+    /// Returns whether an unknown empty start has come with imported slots.
+    pub(super) fn has_new_import(&self, info: &Info) -> bool {
+        let known = Vec::from_iter(self.0.iter().copied().map(Some));
+        Lineage::of_new_history(&known, info.number(IMPORTED_EMPTY_START_FIELD)) == Lineage::Lost
+    }
 }
 
 /// A shard that an earlier session has copied.

@@ -26,7 +26,6 @@ mod spooled;
 mod status;
 
 use core::time::Duration;
-use std::collections::BTreeSet;
 
 use shoal_keyspace::Extensions;
 use shoal_observer::Info;
@@ -42,9 +41,8 @@ use super::target::Target;
 use crate::database_map::DatabaseMap;
 use crate::error::Error;
 use crate::io::{Io, interruptible, suspend};
-use crate::lineage::{IMPORTED_EMPTY_START_FIELD, Lineage};
 use crate::writer::Writer;
-use history::{CopiedShard, History};
+use history::{CopiedShard, History, KnownEmptyStarts};
 use import_mode::{EnabledNodes, IMPORT_SOURCE};
 use mirror::Mirror;
 use replay::{ReplayError, Scope};
@@ -120,7 +118,7 @@ pub(super) async fn run(
         next_writer: target.writer.successor(IMPORT_SOURCE),
         enabled: EnabledNodes::default(),
         histories: Vec::new(),
-        empty_starts: BTreeSet::new(),
+        empty_starts: KnownEmptyStarts::default(),
         keeps_earlier_copy: false,
         restarts: 0,
     };
@@ -165,8 +163,7 @@ struct Follower {
     enabled: EnabledNodes,
     /// The shards that the previous session has copied.
     histories: Vec<CopiedShard>,
-    /// The empty starts of the source that precede the copy, or whose loss has been judged.
-    empty_starts: BTreeSet<u64>,
+    empty_starts: KnownEmptyStarts,
     /// Whether the session overwrites the copy of an earlier one, instead of deleting it first.
     keeps_earlier_copy: bool,
     restarts: u32,
@@ -214,10 +211,12 @@ impl Follower {
         self.next_writer = target.writer.successor(IMPORT_SOURCE);
         let source = self.survey().await.map_err(Stop::Restart)?;
         (self.check_histories(&source)).or_else(|loss| self.handle_loss(&loss))?;
+        let has_copy = self.histories.iter().any(|shard| shard.history.keys > 0);
         for (_, info) in source.nodes() {
-            for field in [Lineage::EMPTY_START_FIELD, IMPORTED_EMPTY_START_FIELD] {
-                self.empty_starts.extend(info.number::<u64>(field));
-            }
+            self.empty_starts.add_own(info);
+        }
+        for (node, info) in source.nodes() {
+            self.judge_import(node, info, has_copy)?;
         }
         let mut mirror = Mirror::open(target, self).await?;
         if !self.keeps_earlier_copy {
@@ -246,11 +245,17 @@ impl Follower {
         history::check_gone(&self.histories, source.nodes(), self.scope)
     }
 
-    /// Returns whether a primary's reply to `INFO` shows an imported empty start that is new.
-    fn has_missed_empty_start(&self, info: &Info) -> bool {
-        let known = Vec::from_iter(self.empty_starts.iter().copied().map(Some));
-        let imported = info.number(IMPORTED_EMPTY_START_FIELD);
-        Lineage::of_new_history(&known, imported) == Lineage::Lost
+    /// Reports a loss if the primary `node`, whose reply to `INFO` is `info`, has imported a new empty
+    /// start, and the target has a copy from before it.
+    fn judge_import(&mut self, node: &Address, info: &Info, has_copy: bool) -> Result<(), String> {
+        if has_copy && self.empty_starts.has_new_import(info) {
+            self.handle_loss(&format!(
+                "The source {node} has taken over slots from a shard that has started without its \
+                 data"
+            ))?;
+        }
+        self.empty_starts.add_import(info);
+        Ok(())
     }
 
     /// Reports that the source has lost its data. Fails with `--keep-copy`.

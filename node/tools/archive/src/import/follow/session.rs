@@ -25,7 +25,6 @@ use crate::import::event::ImportEvent;
 use crate::import::report::CopyErrors;
 use crate::import::servers::Servers;
 use crate::io::{Io, interruptible, suspend};
-use crate::lineage::Lineage;
 
 /// The [size](Batch::size) that one shard may add to a batch.
 const BATCH_SIZE: usize = 2 << 20;
@@ -257,9 +256,7 @@ impl<'a> Session<'a> {
             info.map_err(|why| Stop::Restart(format!("Cannot query the source {address}: {why}")))?;
         // Even a part of the snapshot can become the only copy.
         shard.history = History::of(&info, scope);
-        // An imported one belongs to other slots, and is left to their adoption.
-        let own_start = info.number::<u64>(Lineage::EMPTY_START_FIELD);
-        self.follower.empty_starts.extend(own_start);
+        self.follower.empty_starts.add_own(&info);
         let old = &self.shards[old];
         let Some(mut history) = old.history else {
             return Ok(());

@@ -24,7 +24,7 @@ use crate::command::Dialect;
 use crate::import::KeyError;
 use crate::import::check::replica_error;
 use crate::io::Io;
-use crate::lineage::latest_empty_start;
+use crate::lineage::Lineage;
 use crate::link::LinkError;
 use crate::mark::{Mark, TrackId};
 use crate::writer::Refusal;
@@ -229,7 +229,7 @@ impl Shard {
                     && checkpoint.belongs_to(&self.replay)
                 {
                     history.keys = count_keys(info.databases(), follower.scope);
-                    history.empty_start = latest_empty_start(info);
+                    history.empty_start = info.number(Lineage::EMPTY_START_FIELD);
                 }
             }
             None if can_fail_over => {}
@@ -289,7 +289,7 @@ impl Shard {
     pub(super) async fn copy_adopted(
         &mut self,
         mirror: &mut Mirror,
-        follower: &Follower,
+        follower: &mut Follower,
     ) -> Result<bool, Stop> {
         if !self.may_query() || self.replay.wanted_count() >= WANTED_MAX {
             return Ok(false);
