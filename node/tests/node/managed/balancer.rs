@@ -1,12 +1,14 @@
 //! HAProxy prefers the primary's proxy, with the configuration of the manual.
 
-use std::io::{ErrorKind, Read};
-use std::net::TcpStream;
+use std::io::{ErrorKind, Read, Write};
+use std::net::{TcpListener, TcpStream};
 use std::process::{Command, Stdio};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 
 use super::recommended::Recommended;
 use crate::harness::cluster::wait_long;
-use crate::harness::{Client, Process, free_port, run, tool, words};
+use crate::harness::{Client, Process, Worker, free_port, run, tool, words};
 use crate::metrics::get;
 use crate::tls::Authority;
 
@@ -93,6 +95,62 @@ fn haproxy_prefers_the_primary_and_falls_back_to_the_other_nodes() {
     });
     forbid_failover(&cluster, "no");
     assert_ne!(wait_for_primary(&cluster), primary);
+}
+
+/// Listens on a free port, and passes each connection to `handle` until the worker is dropped.
+fn serve(mut handle: impl FnMut(TcpStream) + Send + 'static) -> (u16, Worker) {
+    let listener = TcpListener::bind(("127.0.0.1", free_port())).unwrap();
+    listener.set_nonblocking(true).unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let worker = Worker::start(move |is_running| {
+        while is_running() {
+            let accepted = wait_long("a connection", || match listener.accept() {
+                Ok((stream, _)) => Some(Some(stream)),
+                Err(_) => (!is_running()).then_some(None),
+            });
+            accepted.into_iter().for_each(&mut handle);
+        }
+    });
+    (port, worker)
+}
+
+#[test]
+#[ignore = "needs HAProxy"]
+fn haproxy_closes_the_connections_of_a_node_whose_outages_are_shorter_than_the_check_interval() {
+    let mut connections = Vec::new();
+    let (proxy, _proxy) = serve(move |mut stream| {
+        // A health check may have closed the connection already.
+        let _ = stream.write_all(b"+");
+        connections.push(stream);
+    });
+    let flaps_since = Arc::<OnceLock<Instant>>::default();
+    let since = flaps_since.clone();
+    let (metrics, _metrics) = serve(move |mut stream| {
+        stream.set_nonblocking(false).unwrap();
+        let _ = stream.read(&mut [0; 100]);
+        let is_down = (since.get()).is_some_and(|start| start.elapsed().as_millis() % 2300 < 800);
+        let status = if is_down { "503 Down" } else { "200 OK" };
+        let _ = write!(stream, "HTTP/1.0 {status}\r\n\r\n");
+    });
+    let port = free_port();
+    let mut configuration = configuration(port, &[proxy; 3], &[metrics; 3]);
+    let server = format!("    server db-{proxy} 127.0.0.1:{proxy} port {metrics}\n");
+    configuration = configuration.replace(&server.repeat(3), &server);
+    let _haproxy = start_haproxy(&configuration);
+    let mut client = wait_long("a connection to the node", || {
+        let mut client = TcpStream::connect(("127.0.0.1", port)).ok()?;
+        client.read_exact(&mut [0]).ok().map(|()| client)
+    });
+
+    flaps_since.set(Instant::now()).unwrap();
+    client
+        .set_read_timeout(Some(Duration::from_secs(60)))
+        .unwrap();
+    let end = client.read(&mut [0]).map_err(|error| error.kind());
+    assert!(
+        matches!(end, Ok(0) | Err(ErrorKind::ConnectionReset)),
+        "{end:?}"
+    );
 }
 
 #[test]
