@@ -217,6 +217,44 @@ fn assert_unseen_handover_keeps_the_copy(is_refilled: bool) {
 }
 
 #[test]
+fn heir_of_slots_without_keys_does_not_hide_the_loss_from_another_heir() {
+    const OTHER: HostId = HostId(2);
+    const EMPTIED: HostId = HostId(3);
+    for heirs in [[SOURCE, OTHER], [OTHER, SOURCE]] {
+        let mut world = clusters(&[
+            (TARGET, "0", "16383"),
+            (SOURCE, "0", "5460"),
+            (OTHER, "5461", "10922"),
+            (EMPTIED, "10923", "16383"),
+        ]);
+        for peer in [OTHER, EMPTIED].map(ArchiveProcess::address) {
+            let port = peer.port.to_string();
+            world.command(SOURCE, &["CLUSTER", "MEET", &peer.host, &port]);
+        }
+        world.run_for(Duration::from_secs(10)).unwrap();
+        world.command(EMPTIED, &["SET", "a", "1"]);
+        let mut process = follow();
+        run(&mut process, &mut world, 350);
+        assert_eq!(target_keys(&world), 1);
+
+        world.lose_power(EMPTIED);
+        world.restart(EMPTIED).unwrap();
+        world.run_for(Duration::from_secs(4)).unwrap();
+        world.command(EMPTIED, &["SET", "a", "2"]);
+        for (heir, range) in heirs.into_iter().zip(["10923 15000", "15001 16383"]) {
+            let id = world.id_of(heir).unwrap();
+            let migrate = format!("CLUSTER MIGRATESLOTS SLOTSRANGE {range} NODE {id}");
+            world.command(EMPTIED, &Vec::from_iter(migrate.split(' ')));
+            world.run_for(Duration::from_secs(2)).unwrap();
+        }
+
+        run(&mut process, &mut world, 500);
+        let error = process.result.unwrap().unwrap_err().to_string();
+        assert!(error.contains("has started without its data"), "{error}");
+    }
+}
+
+#[test]
 fn unseen_handover_from_a_restarted_shard_without_keys_is_no_loss() {
     const RESTARTED: HostId = HostId(2);
     let mut world = clusters(&[

@@ -89,10 +89,11 @@ impl Adoption {
                 let unexplained = slots.unexplained();
                 if !unexplained.is_empty() {
                     let info = sampler.info().await?;
-                    if follower.empty_starts.has_new_import(&info) {
-                        let has_copy = has_keys(mirror, slots, &unexplained).await?;
-                        let address = &sampler.address;
-                        (follower.judge_import(address, &info, has_copy)).map_err(Stop::Fail)?;
+                    // Without a copy here, the record stays new for the heirs of other slots.
+                    if follower.empty_starts.has_new_import(&info)
+                        && has_keys(mirror, slots, &unexplained).await?
+                    {
+                        (follower.judge_import(&sampler.address, &info)).map_err(Stop::Fail)?;
                     }
                 }
                 return Ok(Self::Copy {

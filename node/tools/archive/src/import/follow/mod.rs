@@ -216,7 +216,10 @@ impl Follower {
             self.empty_starts.add_own(info);
         }
         for (node, info) in source.nodes() {
-            self.judge_import(node, info, has_copy)?;
+            match has_copy {
+                true => self.judge_import(node, info)?,
+                false => self.empty_starts.add_import(info),
+            }
         }
         let mut mirror = Mirror::open(target, self).await?;
         if !self.keeps_earlier_copy {
@@ -246,9 +249,9 @@ impl Follower {
     }
 
     /// Reports a loss if the primary `node`, whose reply to `INFO` is `info`, has imported a new empty
-    /// start, and the target has a copy from before it.
-    fn judge_import(&mut self, node: &Address, info: &Info, has_copy: bool) -> Result<(), String> {
-        if has_copy && self.empty_starts.has_new_import(info) {
+    /// start. Call this before its data replaces a copy.
+    fn judge_import(&mut self, node: &Address, info: &Info) -> Result<(), String> {
+        if self.empty_starts.has_new_import(info) {
             self.handle_loss(&format!(
                 "The source {node} has taken over slots from a shard that has started without its \
                  data"

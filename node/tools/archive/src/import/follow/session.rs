@@ -265,6 +265,9 @@ impl<'a> Session<'a> {
         if history.is_copied && old.replay.slots().followed().is_full() {
             history.keys = count_keys(self.mirror.counts().await?, scope);
         }
+        if history.keys > 0 {
+            self.follower.judge_import(address, &info)?;
+        }
         let checked = history.check(address, &info, scope);
         Ok(checked.or_else(|loss| self.follower.handle_loss(&loss))?)
     }
