@@ -3,6 +3,7 @@
 use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -125,12 +126,15 @@ fn haproxy_closes_the_connections_of_a_node_whose_outages_are_shorter_than_the_c
     });
     let flaps_since = Arc::<OnceLock<Instant>>::default();
     let since = flaps_since.clone();
+    let requests = Arc::<AtomicUsize>::default();
+    let answered = requests.clone();
     let (metrics, _metrics) = serve(move |mut stream| {
         stream.set_nonblocking(false).unwrap();
         let _ = stream.read(&mut [0; 100]);
         let is_down = (since.get()).is_some_and(|start| start.elapsed().as_millis() % 2300 < 800);
         let status = if is_down { "503 Down" } else { "200 OK" };
         let _ = write!(stream, "HTTP/1.0 {status}\r\n\r\n");
+        answered.fetch_add(1, Ordering::Relaxed);
     });
     let port = free_port();
     let mut configuration = configuration(port, &[proxy; 3], &[metrics; 3]);
@@ -142,6 +146,8 @@ fn haproxy_closes_the_connections_of_a_node_whose_outages_are_shorter_than_the_c
         client.read_exact(&mut [0]).ok().map(|()| client)
     });
 
+    // Until a server has passed a check, one failure marks it as down.
+    wait_long("the first checks", || requests.load(Ordering::Relaxed) >= 6);
     flaps_since.set(Instant::now()).unwrap();
     client
         .set_read_timeout(Some(Duration::from_secs(60)))
