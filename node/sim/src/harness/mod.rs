@@ -26,6 +26,7 @@
 //! cluster                       the world, and what the harness knows about it
 //! succession memory             the events that may lose writes, and the memory limits
 //! machine ledger migration      other parts of that knowledge
+//! arrivals                      the times at which a node has received writes
 //! damage                        the corrupt files, and the check of their repair
 //! losses known                  the lost writes, and all reasons for which a run tolerates them
 //! setup generator lag layout    the inputs, and the slots of keys
@@ -41,6 +42,7 @@ macro_rules! ensure {
     };
 }
 
+mod arrivals;
 mod checks;
 mod cluster;
 mod damage;

@@ -14,6 +14,7 @@ use shoal_simnet::HostId;
 use shoal_simworld::World;
 use shoal_slots::{ClusterState, Epoch, ReplOffset, Role, ShardId, SlotSet};
 
+use super::arrivals::Arrivals;
 use super::known::Excuse;
 use super::machine::{Machine, has_forgotten};
 use super::setup::Setup;
@@ -61,6 +62,7 @@ struct Node {
     primary: Option<usize>,
     /// The time up to which the node has all writes of its shard.
     current_at: Duration,
+    arrivals: Arrivals,
     /// The `current_at` and the offset that the primary had earlier, until the node reaches them.
     milestone: Option<(Duration, ReplOffset)>,
     /// The number of full resyncs, and the time of the last one.
@@ -138,6 +140,8 @@ impl Succession {
                 rollbacks.extend(self.roll_back(slots, since, index, Vec::new(), Excuse::Restart));
             }
             self.follow_progress(world, &machines[index], index);
+            let node = &mut self.nodes[index];
+            node.arrivals.record(now, node.current_at);
         }
         rollbacks.retain(|it| !it.slots.is_empty());
         rollbacks
@@ -430,7 +434,9 @@ impl Node {
         if core::mem::replace(&mut self.process, process).is_some_and(|it| Some(it) != process) {
             let is_rewritten = resyncs == 0 || now > self.resyncs.1 + REWRITE_TIME;
             let unsaved = setup.sync_delay().filter(|_| is_rewritten);
-            self.current_at = self.current_at.saturating_sub(unsaved.unwrap_or(now));
+            let unsaved = unsaved.unwrap_or(now);
+            let synced = self.arrivals.current_by(now.saturating_sub(unsaved));
+            self.current_at = self.current_at.saturating_sub(unsaved).min(synced);
             (self.milestone, self.is_planned) = (None, false);
             self.is_chosen = false;
             self.stopped_at.get_or_insert(now);
@@ -439,9 +445,8 @@ impl Node {
             let unsaved = setup
                 .sync_delay()
                 .filter(|_| resyncs == 0 || start > self.resyncs.1 + REWRITE_TIME);
-            self.current_at = self
-                .current_at
-                .min(start.saturating_sub(unsaved.unwrap_or(now)));
+            let synced_at = start.saturating_sub(unsaved.unwrap_or(now));
+            self.current_at = self.current_at.min(self.arrivals.current_by(synced_at));
         }
     }
 }
