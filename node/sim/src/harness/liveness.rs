@@ -36,9 +36,14 @@ pub(super) fn break_after_faults(run: &mut Run) -> Result<(), SimError> {
     run.nemesis.cancel_repairs();
     let mut any = run.draw.pick(&run.cluster.hosts());
     let (prefers_primary, deadline) = (!run.draw.one_in(3), run.cluster.world.now() + TIMEOUT);
+    let mut slow_at = Duration::ZERO;
     let host = loop {
         let cluster = &mut run.cluster;
         repair_all(cluster)?;
+        // A slow operation outlasts the repair of its disk, and can keep a successor from serving.
+        if (cluster.hosts().into_iter()).any(|it| has_slow_disk(cluster, it)) {
+            slow_at = cluster.world.elapsed();
+        }
         let host = cluster
             .primary_of(any)
             .filter(|_| prefers_primary)
@@ -57,7 +62,7 @@ pub(super) fn break_after_faults(run: &mut Run) -> Result<(), SimError> {
         );
         run.advance(STEP)?;
     };
-    let broken = Broken::start(run, host)?;
+    let broken = Broken::start(run, host, slow_at)?;
     match run.draw.one_in(4) {
         true => broken.check_redundancy(run),
         false => Ok(()),
@@ -107,7 +112,8 @@ struct Broken {
 
 impl Broken {
     /// Gives `host` a random defect, and checks that every shard accepts writes within its bound.
-    fn start(run: &mut Run, host: HostId) -> Result<Self, SimError> {
+    /// `slow_at` is the last time at which a disk was still slow.
+    fn start(run: &mut Run, host: HostId, slow_at: Duration) -> Result<Self, SimError> {
         let defect = Defect::draw(&mut run.draw);
         let since = run.cluster.world.now();
         let broken = Self {
@@ -118,7 +124,7 @@ impl Broken {
         };
         run.cluster.run_for(Duration::ZERO)?;
         let machine = run.cluster.machine(host);
-        let last_change = machine.promoted.max(machine.faulted.unwrap_or_default());
+        let last_change = (machine.promoted.max(slow_at)).max(machine.faulted.unwrap_or_default());
         let is_new_successor =
             !machine.promoted.is_zero() && run.cluster.world.elapsed() < last_change + PROVING_TIME;
         defect.apply(&mut run.cluster, host)?;
