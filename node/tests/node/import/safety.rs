@@ -453,14 +453,14 @@ fn import_with_replace_keeps_the_copy_after_a_refilled_loss_of_a_shard_that_has_
     succeeded(&import(&address, &cluster, home.path(), &[]));
     source.0[1].kill();
     source.0[1].restart();
-    let [heir, emptied] = &source.0;
-    for node in [heir, emptied] {
+    let [new_owner, emptied] = &source.0;
+    for node in [new_owner, emptied] {
         (node.client()).wait_for_text(&["CLUSTER", "INFO"], "cluster_state:ok");
     }
-    let id = heir.client().text(&["CLUSTER", "MYID"]);
+    let id = new_owner.client().text(&["CLUSTER", "MYID"]);
     let migrate = format!("CLUSTER MIGRATESLOTS SLOTSRANGE 8192 16383 NODE {id}");
     emptied.ok(&words(&migrate));
-    (heir.client()).wait_until(&["SET", "{a}new", "1"], |reply| reply == "OK");
+    (new_owner.client()).wait_until(&["SET", "{a}new", "1"], |reply| reply == "OK");
     let output = import(&address, &cluster, home.path(), &["--replace"]);
     assert_fails(&output, "has lost most of its keys");
     assert_eq!(cluster.text(&["GET", "a"]), "only copy");

@@ -217,10 +217,10 @@ fn assert_unseen_handover_keeps_the_copy(is_refilled: bool) {
 }
 
 #[test]
-fn heir_of_slots_without_keys_does_not_hide_the_loss_from_another_heir() {
+fn new_owner_of_slots_without_keys_does_not_hide_the_loss_of_other_slots() {
     const OTHER: HostId = HostId(2);
     const EMPTIED: HostId = HostId(3);
-    for heirs in [[SOURCE, OTHER], [OTHER, SOURCE]] {
+    for new_owners in [[SOURCE, OTHER], [OTHER, SOURCE]] {
         let mut world = clusters(&[
             (TARGET, "0", "16383"),
             (SOURCE, "0", "5460"),
@@ -241,8 +241,8 @@ fn heir_of_slots_without_keys_does_not_hide_the_loss_from_another_heir() {
         world.restart(EMPTIED).unwrap();
         world.run_for(Duration::from_secs(4)).unwrap();
         world.command(EMPTIED, &["SET", "a", "2"]);
-        for (heir, range) in heirs.into_iter().zip(["10923 15000", "15001 16383"]) {
-            let id = world.id_of(heir).unwrap();
+        for (new_owner, range) in new_owners.into_iter().zip(["10923 15000", "15001 16383"]) {
+            let id = world.id_of(new_owner).unwrap();
             let migrate = format!("CLUSTER MIGRATESLOTS SLOTSRANGE {range} NODE {id}");
             world.command(EMPTIED, &Vec::from_iter(migrate.split(' ')));
             world.run_for(Duration::from_secs(2)).unwrap();

@@ -89,7 +89,7 @@ impl Adoption {
                 let unexplained = slots.unexplained();
                 if !unexplained.is_empty() {
                     let info = sampler.info().await?;
-                    // Without a copy here, the record stays new for the heirs of other slots.
+                    // Without a copy here, the record stays unknown, as it may concern other slots.
                     if follower.empty_starts.has_new_import(&info)
                         && has_keys(mirror, slots, &unexplained).await?
                     {
