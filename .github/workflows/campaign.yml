@@ -57,7 +57,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # The step `semver` checks out the releases.
+          # The step `kubernetes` checks out earlier releases.
           fetch-depth: 0
           persist-credentials: false
       - uses: actions/setup-node@v4
@@ -83,7 +83,6 @@ jobs:
         run: |
           case $STEP in
             deny | advisories) cargo install --locked cargo-deny ;;
-            semver) cargo install --locked cargo-semver-checks ;;
             debian)
               apt-get install -y -qq debootstrap lintian redis-server
               cargo install --locked cargo-deb@3.8.0
