@@ -290,7 +290,7 @@ pub(crate) const LOAD_MODES: Format<DisklessLoad> = keywords! {
     "flushdb" = 4 => DisklessLoad::FlushBeforeLoad,
 };
 pub(crate) const PROXY_ORDERS: Format<&str> = keywords!("slot" = 0, "strict" = 1);
-pub(crate) const PROXY_TRANSACTION_MODES: Format<&str> = keywords!("atomic" = 0, "split" = 1);
+pub(crate) const PROXY_SPLIT_MODES: Format<&str> = keywords!("atomic" = 0, "split" = 1);
 pub(crate) const LOG_FORMATS: Format<&str> = keywords!("legacy" = 0, "logfmt" = 1, "json" = 2);
 pub(crate) const LOG_LEVELS: Format<LogLevel> = keywords! {
     "debug" = 0 => LogLevel::Debug,

@@ -427,7 +427,8 @@ options! {
     (HASH_MAX_LISTPACK_VALUE: u64, "hash-max-listpack-value", "hash-max-ziplist-value", memory(0, LONG_MAX), "64", MUTABLE) => hash_max_listpack_value,
     /// Seed of the hash function for keys, as in Valkey. A `SCAN` cursor is valid on all Shoal
     /// nodes with the same seed, so a scan can continue after a failover. Keep the seed secret,
-    /// because it lets an attacker compute keys that collide. If empty, the seed is random.
+    /// because it lets an attacker compute keys that collide. If empty, a managed node derives the
+    /// seed from `cluster-auth-secret`, and any other node draws a random one.
     (HASH_SEED: Option<String>, "hash-seed", "", optional_text(Check::Any), "", IMMUTABLE),
     /// Whether keys, values, arguments, client names and user names are replaced by `*redacted*` in
     /// the server log. The default is `no` in Redis 8, and `yes` in Valkey.
@@ -523,9 +524,9 @@ options! {
     (LOGLEVEL: LogLevel, "loglevel", "", LOG_LEVELS, "notice", MUTABLE) => loglevel,
     /// Has no effect. Shoal chooses by itself how many pipelined commands it parses ahead.
     (LOOKAHEAD: u32, "lookahead", "", int(1, INT_MAX), "16", SILENT | LENIENT),
-    /// Whether scripts and functions can call `getfenv` and `setfenv`. The default is `no` in Redis
-    /// 8 and Valkey. A change resets the local variables of function libraries.
-    (LUA_ENABLE_INSECURE_API: bool, "lua-enable-insecure-api", "lua-enable-deprecated-api", BOOL, "yes", PROTECTED | HIDDEN | LENIENT),
+    /// Whether scripts and functions can call `getfenv` and `setfenv`. With them, a script can
+    /// affect those of other users. A change resets the local variables of function libraries.
+    (LUA_ENABLE_INSECURE_API: bool, "lua-enable-insecure-api", "lua-enable-deprecated-api", BOOL, "no", PROTECTED | HIDDEN | LENIENT),
     /// Password with which a replica authenticates to its primary.
     (MASTERAUTH: Option<Vec<u8>>, "masterauth", "", CREDENTIAL, "", SENSITIVE) => masterauth,
     /// ACL user as which a replica authenticates to its primary. If empty, the `default` user is
@@ -620,15 +621,19 @@ options! {
     (PROXY_HOLD_TIMEOUT: Duration, "proxy-hold-timeout", "", millis(0, INT_MAX), "30000", MUTABLE),
     /// Limit for all buffers and cached scripts of the proxy. A request may take a third of it.
     (PROXY_MAXMEMORY: u64, "proxy-maxmemory", "", memory(1 << 20, LONG_MAX), "268435456", MUTABLE),
-    /// Which commands of a pipeline the proxy executes in the order sent: those of one `slot`, or
-    /// all (`strict`).
-    (PROXY_ORDER: &str, "proxy-order", "", PROXY_ORDERS, "slot", MUTABLE),
+    /// What the proxy does with a command such as `MSET`, `MGET` or `FLUSHDB` whose keys are in
+    /// several slots: refuses it (`atomic`), or runs it in parts that are not atomic together
+    /// (`split`). `proxy-transactions split` implies `split`.
+    (PROXY_MULTI_KEY: &str, "proxy-multi-key", "", PROXY_SPLIT_MODES, "atomic", MUTABLE),
+    /// Which commands of a pipeline the proxy executes in the order sent: all (`strict`), or only
+    /// those of one `slot`, so that the shards work in parallel.
+    (PROXY_ORDER: &str, "proxy-order", "", PROXY_ORDERS, "strict", MUTABLE),
     /// Port on which the node presents its whole cluster as one standalone server, on the `bind`
     /// addresses. `0` disables the port.
     (PROXY_PORT: u16, "proxy-port", "", int(0, 65535), "0", IMMUTABLE),
     /// What the proxy does with a transaction whose keys are in several slots: refuses it
     /// (`atomic`), or runs one transaction per slot unless it watches keys (`split`).
-    (PROXY_TRANSACTIONS: &str, "proxy-transactions", "", PROXY_TRANSACTION_MODES, "atomic", MUTABLE),
+    (PROXY_TRANSACTIONS: &str, "proxy-transactions", "", PROXY_SPLIT_MODES, "atomic", MUTABLE),
     /// Whether the RDB file of a full resync is deleted after use. Applies only if both `save` and
     /// `appendonly` are off.
     (RDB_DEL_SYNC_FILES: bool, "rdb-del-sync-files", "", BOOL, "no", MUTABLE),
