@@ -431,8 +431,8 @@ options! {
     /// seed from `cluster-auth-secret`, and any other node draws a random one.
     (HASH_SEED: Option<String>, "hash-seed", "", optional_text(Check::Any), "", IMMUTABLE),
     /// Whether keys, values, arguments, client names and user names are replaced by `*redacted*` in
-    /// the server log. The default is `no` in Redis 8, and `yes` in Valkey.
-    (HIDE_USER_DATA_FROM_LOG: bool, "hide-user-data-from-log", "", BOOL, "no", LENIENT),
+    /// the server log. The default is the same in Valkey, and `no` in Redis 8.
+    (HIDE_USER_DATA_FROM_LOG: bool, "hide-user-data-from-log", "", BOOL, "yes", LENIENT),
     /// Maximum size of a HyperLogLog in the sparse representation. A larger one is converted to the
     /// dense representation.
     (HLL_SPARSE_MAX_BYTES: usize, "hll-sparse-max-bytes", "", memory(0, LONG_MAX), "3000", MUTABLE),
@@ -556,7 +556,8 @@ options! {
     /// read. `noeviction` instead rejects commands that need more memory.
     (MAXMEMORY_POLICY: &str, "maxmemory-policy", "", EVICTION_POLICIES, "noeviction", MUTABLE),
     /// Limit on the resident memory of the process: a size, `0` for none, or `auto` for the limit of
-    /// the container, if there is one. Keys may use most of it before `maxmemory-policy` applies.
+    /// the container, or else 90% of the machine's memory. Keys may use most of it before
+    /// `maxmemory-policy` applies.
     ///
     /// `auto` is read as `None`.
     (MAXMEMORY_RSS: Option<u64>, "maxmemory-rss", "", MEMORY_OR_AUTO, "auto", MUTABLE),
@@ -600,7 +601,8 @@ options! {
     (OOM_SCORE_ADJ_VALUES: [i32; 3], "oom-score-adj-values", "", OOM_VALUES, "0 200 800", MULTI),
     /// Path of the file to which the process ID is written.
     (PIDFILE: Option<String>, "pidfile", "", optional_text(Check::Any), "", IMMUTABLE) => pidfile,
-    /// TCP port for clients without TLS. `0` disables the port.
+    /// TCP port for clients without TLS. `0` disables the port, and is the default on a managed node
+    /// whose links use TLS.
     (PORT: u16, "port", "", int(0, 65535), "6379", MUTABLE) => port,
     /// Has no effect. Shoal chooses by itself how many keys it prefetches together.
     (PREFETCH_BATCH_MAX_SIZE: u32, "prefetch-batch-max-size", "", int(0, 128), "16", SILENT | LENIENT),
@@ -749,7 +751,8 @@ options! {
     /// Port on which a node of a cluster with one shard answers Sentinel clients, on the `bind`
     /// addresses. The data port then behaves like that of a standalone server. `0` disables both.
     (SENTINEL_PORT: u16, "sentinel-port", "", int(0, 65535), "0", IMMUTABLE) => sentinel_port,
-    /// Password of the Sentinel port. If empty, that port needs no password.
+    /// Password of the Sentinel port. If empty, and without `sentinel-aclfile`, that port has the
+    /// passwords of the data port's `default` user.
     (SENTINEL_REQUIREPASS: Option<Vec<u8>>, "sentinel-requirepass", "", CREDENTIAL, "", IMMUTABLE | SENSITIVE),
     /// CPUs for the threads that serve clients and the cluster bus.
     (SERVER_CPULIST: Option<String>, "server_cpulist", "", optional_text(Check::Any), "", IMMUTABLE) => server_cpulist,
@@ -868,7 +871,7 @@ options! {
     (TLS_CLIENT_KEY_FILE: Option<String>, "tls-client-key-file", "", optional_text(Check::Any), "", VOLATILE) => tls_client_key_file,
     /// Passphrase of `tls-client-key-file`, if the key is encrypted.
     (TLS_CLIENT_KEY_FILE_PASS: Option<String>, "tls-client-key-file-pass", "", optional_text(Check::Any), "", SENSITIVE) => tls_client_key_file_pass,
-    /// Whether the cluster bus uses TLS.
+    /// Whether the cluster bus uses TLS. On a managed node with a `tls-port`, the default is `yes`.
     (TLS_CLUSTER: bool, "tls-cluster", "", BOOL, "no", MUTABLE) => tls_cluster,
     /// Has no effect, because no supported cipher suite needs DH parameters.
     (TLS_DH_PARAMS_FILE: Option<String>, "tls-dh-params-file", "", optional_text(Check::Any), "", UNIMPLEMENTED),
@@ -883,7 +886,8 @@ options! {
     /// Enabled TLS versions, such as `"TLSv1.2 TLSv1.3"`. If empty, all supported versions are
     /// enabled.
     (TLS_PROTOCOLS: Option<String>, "tls-protocols", "", optional_text(Check::Any), "", MUTABLE) => tls_protocols,
-    /// Whether a replica connects to its primary with TLS.
+    /// Whether a replica connects to its primary with TLS. On a managed node with a `tls-port`, the
+    /// default is `yes`.
     (TLS_REPLICATION: bool, "tls-replication", "", BOOL, "no", MUTABLE) => tls_replication,
     /// Maximum number of cached TLS sessions. `0` means no limit.
     (TLS_SESSION_CACHE_SIZE: u64, "tls-session-cache-size", "", int(0, INT_MAX), "20480", MUTABLE) => tls_session_cache_size,
