@@ -129,6 +129,13 @@ class Release:
     def proxy(self) -> redis.Redis:
         return self.connect(self.address, 6380)
 
+    def call_each(self, command: str, keys: list[str]) -> list[Any]:
+        """Sends one command per key through the proxy, because the keys have different slots."""
+        pipeline = self.proxy().pipeline(transaction=False)
+        for key in keys:
+            pipeline.execute_command(command, key)
+        return pipeline.execute()
+
     def query(self, command: str) -> Any:
         """Returns the unparsed reply of any node that is ready."""
         with self.connect(self.address, 6379, decode_responses=True) as client:
@@ -200,7 +207,7 @@ class Release:
             endpoints.terminate()
         states = endpoints.communicate()[0].splitlines()
         assert states and (not stays_ready or all("true" in it for it in states)), states
-        values = self.proxy().mget(f"write:{it}" for it in range(self.acknowledged))
+        values = self.call_each("GET", [f"write:{it}" for it in range(self.acknowledged)])
         lost = [number for number, value in enumerate(values) if value != b"%d" % number]
         assert not lost, f"lost writes: {lost}"
         print(

@@ -130,7 +130,7 @@ def limits(release: Release) -> None:
         release.expect_refusal("resources.limits.memory=5e7", "leave room for")
         values = "nodes=8,syncReplication.enabled=true,syncReplication.minReplicas=2"
         release.expect_refusal(values, "has 1 of the 2 replica")
-    assert client.delete(*keys) == len(keys)
+    assert all(release.call_each("DEL", list(keys)))
 
     with release.writing("change the autopilot's options"):
         pods = release.pod_ids()
@@ -218,7 +218,7 @@ def standby(release: Release) -> None:
     release.install(values.format("standby"))
     release.wait_for_layout(3, 1)
     keys = [f"write:{it}" for it in range(release.acknowledged)]
-    wait_for("the standby to have all writes", lambda: all(release.proxy().mget(keys)))
+    wait_for("the standby to have all writes", lambda: all(release.call_each("GET", keys)))
     assert "standby:1" in release.query("INFO replication")
     release.expect_refusal("standby.enabled=false", "Promote the standby first")
     release.kubectl("exec deploy/shoal-standby -- bash /etc/shoal/follow.sh promote")
