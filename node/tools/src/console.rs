@@ -14,10 +14,12 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::time::{Instant, interval_at};
 
-use crate::terminal::{print, print_raw, run};
+use crate::terminal::{print, print_error, print_raw, run_with_exit_code};
 
 /// The interval between progress lines if the output is not a terminal.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
+/// The exit code of a command that has done its work, but could not verify the result.
+const UNVERIFIED: u8 = 5;
 
 /// The options of all commands that follow a plan.
 #[derive(Clone, Debug, Args)]
@@ -31,6 +33,16 @@ pub(crate) struct ConsoleOptions {
     /// Print one JSON object per line instead of text.
     #[arg(long)]
     json: bool,
+    #[arg(skip)]
+    verification: Verification,
+}
+
+/// The option of the commands that verify their result. See [`Console::unverified`].
+#[derive(Clone, Copy, Debug, Default, Args)]
+pub(crate) struct Verification {
+    /// Exit with 0 instead of 5 if the work is done, but its result could not be verified.
+    #[arg(long)]
+    accept_unverified: bool,
 }
 
 /// One step of a plan.
@@ -66,6 +78,7 @@ pub(crate) struct Console {
     /// further JSON fields.
     pending: RefCell<Option<(String, Value)>>,
     steps_begun: Cell<usize>,
+    is_unverified: Cell<bool>,
 }
 
 impl ConsoleOptions {
@@ -75,6 +88,17 @@ impl ConsoleOptions {
             yes: true,
             dry_run: false,
             json,
+            verification: Verification {
+                accept_unverified: false,
+            },
+        }
+    }
+
+    /// Returns these options with the user's choice for an unverified result.
+    pub(crate) fn verifying(&self, verification: Verification) -> Self {
+        Self {
+            verification,
+            ..self.clone()
         }
     }
 
@@ -100,23 +124,17 @@ impl ConsoleOptions {
             status_line: ProgressBar::with_draw_target(None, target).with_style(style),
             pending: RefCell::default(),
             steps_begun: Cell::default(),
+            is_unverified: Cell::default(),
         };
-        run(async {
+        let finished = async {
             let result = tokio::select! {
                 result = work(&console) => result,
                 () = console.print_progress() => unreachable!("the loop never ends"),
             };
             console.status_line.finish_and_clear();
-            match result {
-                Ok(text) => console.emit(json!({"event": "done", "text": text}), &text),
-                Err(text) if self.json => {
-                    console.emit(json!({"event": "error", "text": text}), &text);
-                    return Err(text);
-                }
-                Err(text) => return Err(text),
-            }
-            Ok(())
-        })
+            console.conclude(result)
+        };
+        run_with_exit_code(finished, ExitCode::FAILURE)
     }
 }
 
@@ -217,6 +235,50 @@ impl Console {
     pub(crate) fn warn(&self, text: &str) {
         let event = json!({"event": "warning", "text": text});
         self.emit(event, &format!("Warning: {text}"));
+    }
+
+    /// Reports that a part of the result could not be verified. If the command then succeeds, it
+    /// exits with [`UNVERIFIED`], unless it has `--accept-unverified`.
+    pub(crate) fn unverified(&self, reason: &str) {
+        self.is_unverified.set(true);
+        let event = json!({"event": "unverified", "text": reason});
+        self.emit(event, &format!("Not verified: {reason}"));
+    }
+
+    /// Returns whether the result is unverified, and the user has not accepted that. The command
+    /// must then delete nothing that the result replaces.
+    pub(crate) fn lacks_verification(&self) -> bool {
+        self.is_unverified.get() && !self.options.verification.accept_unverified
+    }
+
+    /// Prints the closing message, and returns the exit code or the reason for a failure.
+    fn conclude(&self, result: Result<String, String>) -> Result<ExitCode, String> {
+        match result {
+            Ok(text) if self.lacks_verification() => {
+                let text = format!(
+                    "{text}\nThe result is not verified. To exit with 0 in this case, add \
+                     --accept-unverified"
+                );
+                self.emit_error(&text);
+                let _ = print_error(&text);
+                Ok(UNVERIFIED.into())
+            }
+            Ok(text) => {
+                self.emit(json!({"event": "done", "text": text}), &text);
+                Ok(ExitCode::SUCCESS)
+            }
+            Err(text) => {
+                self.emit_error(&text);
+                Err(text)
+            }
+        }
+    }
+
+    /// Prints the closing event of an unsuccessful command with `--json`.
+    fn emit_error(&self, text: &str) {
+        if self.options.json {
+            self.emit(json!({"event": "error", "text": text}), text);
+        }
     }
 
     /// Returns a function that prints a line of progress at once.

@@ -16,6 +16,9 @@ use crate::standby::status::StandbyStatus;
 pub enum Event {
     /// A line for the log.
     Notice(String),
+    /// A part of the task's result could not be verified, for this reason. The task continues, but
+    /// its caller must not report a plain success.
+    Unverified(String),
     /// The progress of long work.
     Progress {
         /// A description of the work.

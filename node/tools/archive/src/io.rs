@@ -156,6 +156,10 @@ impl Io {
         self.emit(Event::Notice(text));
     }
 
+    pub(crate) fn unverified(&self, reason: String) {
+        self.emit(Event::Unverified(reason));
+    }
+
     /// Reports a warning of an import.
     pub(crate) fn warn(&self, text: String) {
         self.emit(ImportEvent::Warning(text).into());

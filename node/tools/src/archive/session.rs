@@ -54,6 +54,7 @@ pub(super) fn show(console: &Console, event: Event) {
             );
             console.emit(json!({"event": "notice", "text": text}), &line);
         }
+        Event::Unverified(reason) => console.unverified(&reason.replace(char::is_control, "?")),
         Event::Progress {
             stage, done, total, ..
         } => {

@@ -31,6 +31,7 @@ impl<'a> Report<'a> {
         match (event, &self.bar) {
             (Event::Notice(text), Some(bar)) => bar.suspend(|| (self.print)(text)),
             (Event::Notice(text), None) => (self.print)(text),
+            (Event::Unverified(reason), _) => self.console.unverified(reason),
             (Event::Kept { database, key, .. }, _) => self.kept.add(*database, key),
             (Event::Import(event), _) => self.handle_import(event),
             _ => {}

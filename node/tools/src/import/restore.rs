@@ -20,7 +20,7 @@ use crate::backup::apply::{Changes, Selection};
 use crate::backup::copies::DISPUTED;
 use crate::backup::manifest::Manifest;
 use crate::backup::retention;
-use crate::console::{Console, ConsoleOptions, PlanStep};
+use crate::console::{Console, ConsoleOptions, PlanStep, Verification};
 use crate::remote::{Access, Address, Deployment, Endpoints, Login};
 use crate::store::Store;
 use crate::terminal::{interruptible, options, plural};
@@ -45,6 +45,8 @@ pub(crate) struct Options {
     skip_data: bool,
     #[command(flatten)]
     console: ConsoleOptions,
+    #[command(flatten)]
+    verification: Verification,
     #[command(flatten)]
     archive: ArchiveOptions,
     #[command(flatten)]
@@ -102,7 +104,8 @@ struct ArchiveOptions {
 pub(crate) fn main() -> ExitCode {
     let (options, exit_code) = (options::<Options>(), Cell::new(None));
     let (mode, Conflicts { replace, keep, .. }) = (&options.archive, options.conflicts.clone());
-    let code = options.console.run(async |console| {
+    let console = options.console.verifying(options.verification);
+    let code = console.run(async |console| {
         let access = options.login.prepare(options.node.first())?;
         let node = options.node.choose_endpoint(&access).await;
         let session = || Session::new(&options.dest, node, &options.login, console);
