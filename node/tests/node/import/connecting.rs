@@ -76,3 +76,40 @@ fn follow_uses_separate_urls_and_authorities_for_the_source_and_the_target() {
     expect_success(import(&args, &[]));
     assert_eq!(client.text(&["GET", "key"]), "1");
 }
+
+#[test]
+fn source_gets_neither_the_password_nor_the_user_of_the_target() {
+    let (source, cluster) = (Server::start(&["--save", ""]), Cluster::start());
+    for node in &cluster.0 {
+        node.ok(&words("ACL SETUSER app on >target-secret ~* +@all"));
+    }
+    let (from, to) = (source.address(), cluster.address());
+    let args = [&*from, &to, "--check", "--user", "app"];
+    let password = ("REDISCLI_AUTH", "target-secret");
+    expect_success(import(&args, &[password]));
+    expect_success(import(&args, &[password, ("SHOAL_FROM_PASS", "")]));
+    let with_option = [&args[..], &["-a", "target-secret"]].concat();
+    expect_success(import(&with_option, &[]));
+    let stats = source.text(&["INFO", "commandstats"]);
+    assert!(!stats.contains("cmdstat_auth"), "{stats}");
+
+    source.ok(&["CONFIG", "SET", "requirepass", "source-secret"]);
+    let own_password = ("SHOAL_FROM_PASS", "source-secret");
+    expect_success(import(&args, &[password, own_password]));
+}
+
+#[test]
+fn source_does_not_get_the_client_certificate_of_the_target() {
+    let authority = Authority::new();
+    let (_source, source_port) = authority.start(&shoal(), &[]);
+    let options = ["--cluster-enabled", "yes", "--tls-cluster", "yes"];
+    let (target, target_port) = authority.start(&shoal(), &options);
+    serve_all_slots(&mut target.client());
+    let [cert, key] = ["crt", "key"].map(|kind| authority.path("node", kind));
+    let ca = authority.path("ca", "crt");
+    let args = format!(
+        "rediss://127.0.0.1:{source_port} rediss://127.0.0.1:{target_port} --check \
+         --cacert {ca} --cert {cert} --key {key}"
+    );
+    expect_failure(import(&words(&args), &[]), "add --from-cert and --from-key");
+}

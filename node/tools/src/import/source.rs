@@ -48,9 +48,7 @@ impl Source {
 
     async fn of_server(options: &Options, console: &Console) -> Result<Self, String> {
         let text = &options.source;
-        let prepare = |source: &Endpoint| {
-            (options.source_login).prepare(source, &options.login, options.target.first())
-        };
+        let prepare = |source: &Endpoint| options.source_login.prepare(source, &options.login);
         let endpoints: Endpoints = text.parse()?;
         let access = prepare(endpoints.first())?;
         let endpoint = endpoints.choose_endpoint(&access).await;

@@ -63,15 +63,15 @@ impl std::fmt::Debug for Login {
     }
 }
 
-/// The options for the source of an import, where they differ from those of the target.
+/// The login and the TLS options for the source of an import.
 #[derive(Clone, Default, Args)]
 #[command(next_help_heading = "Source options")]
 pub(crate) struct SourceLogin {
-    /// Password for the source, or '' for none. Prefer the SHOAL_FROM_PASS environment variable
-    /// [default: the target's, unless only the target uses TLS].
+    /// Password for the source, which never gets the target's. Prefer the SHOAL_FROM_PASS
+    /// environment variable.
     #[arg(long, value_name = "PASSWORD")]
     from_pass: Option<String>,
-    /// User name for the source [default: the target's].
+    /// User name for the source [default: default].
     #[arg(long, value_name = "NAME")]
     from_user: Option<String>,
     /// Connect to the source with TLS.
@@ -80,7 +80,7 @@ pub(crate) struct SourceLogin {
     /// CA certificates for verifying the source [default: the target's].
     #[arg(long, value_name = "FILE")]
     from_cacert: Option<String>,
-    /// Client certificate for the source [default: the target's].
+    /// Client certificate, for a source that requires one.
     #[arg(long, value_name = "FILE", requires = "from_key")]
     from_cert: Option<String>,
     /// Private key of that client certificate.
@@ -98,14 +98,9 @@ impl std::fmt::Debug for SourceLogin {
 }
 
 impl SourceLogin {
-    /// Loads the credentials for `source`. The options in `login`, which are for `target`, provide
-    /// the defaults.
-    pub(crate) fn prepare(
-        &self,
-        source: &Endpoint,
-        login: &Login,
-        target: &Endpoint,
-    ) -> Result<Access, String> {
+    /// Loads the credentials for `source`. Of the `target`'s options, only the CA certificates
+    /// apply, because they are never sent.
+    pub(crate) fn prepare(&self, source: &Endpoint, target: &Login) -> Result<Access, String> {
         let tls = self.from_tls || source.tls;
         if !tls && (self.from_cacert.is_some() || self.from_cert.is_some()) {
             return Err(
@@ -113,21 +108,15 @@ impl SourceLogin {
                     .into(),
             );
         }
-        // A login that the target receives encrypted is never sent in clear text.
-        let is_downgrade = !tls && (login.tls || target.tls);
-        let inherits_login = source.password.is_none() && !is_downgrade;
-        let inherited = |value: Option<String>| value.filter(|_| inherits_login);
         let password = (source.password.clone().or(self.from_pass.clone()))
-            .or_else(|| environment(SOURCE_PASSWORD))
-            .or_else(|| inherited(login.password.clone().or_else(|| environment(PASSWORD))));
+            .or_else(|| environment(SOURCE_PASSWORD));
         let user = source.user.clone().or(self.from_user.clone());
         let certificates = Login {
-            cacert: self.from_cacert.clone().or(login.cacert.clone()),
-            cert: self.from_cert.clone().or(login.cert.clone()),
-            key: self.from_key.clone().or(login.key.clone()),
+            cacert: self.from_cacert.clone().or(target.cacert.clone()),
+            cert: self.from_cert.clone(),
+            key: self.from_key.clone(),
             ..Login::default()
         };
-        let user = user.or_else(|| inherited(login.user.clone()));
         Ok(Access {
             advice: Advice::for_source(source, user.clone(), tls, certificates.cert.is_some()),
             user,
@@ -326,17 +315,16 @@ mod tests {
     }
 
     #[test]
-    fn source_inherits_the_login_unless_it_has_its_own_or_lacks_the_tls_of_the_target() {
-        for (source, from_pass, target, expected) in [
-            ("old", None, "new", "AUTH2 admin target-secret"),
-            ("old", Some("own"), "new", "AUTH2 admin own"),
-            ("old", Some(""), "new", ""),
-            ("redis://own@old", None, "new", "AUTH own"),
-            ("old", None, "rediss://new", ""),
-            ("old", Some("own"), "rediss://new", "AUTH own"),
+    fn source_gets_only_its_own_login() {
+        for (source, from_pass, expected) in [
+            ("old", None, ""),
+            ("old", Some("own"), "AUTH own"),
+            ("old", Some(""), ""),
+            ("redis://own@old", None, "AUTH own"),
+            ("redis://app:own@old", Some("other"), "AUTH2 app own"),
         ] {
-            let (source, target) = (source.parse().unwrap(), target.parse().unwrap());
-            let access = source_options(from_pass).prepare(&source, &target_login(), &target);
+            let source = source.parse().unwrap();
+            let access = source_options(from_pass).prepare(&source, &target_login());
             assert_eq!(access.unwrap().auth_args().join(" "), expected);
         }
     }
