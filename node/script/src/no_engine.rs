@@ -26,6 +26,11 @@ pub struct Execution(Infallible, NotSend);
 pub struct ParkedExecution(Infallible);
 
 impl Execution {
+    /// Gives the script the library settings of `user`.
+    pub fn set_user(&mut self, _user: &[u8]) {
+        match self.0 {}
+    }
+
     /// Limits the size of the script's reply.
     pub fn limit_reply(&mut self, _limit: usize) {
         match self.0 {}

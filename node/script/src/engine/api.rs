@@ -69,7 +69,7 @@ pub(crate) fn natives(
     add_constants(&native, redis_version)?;
     add_replies(lua, &native)?;
     add_settings(lua, &native, shared)?;
-    add_random(lua, &native)?;
+    add_random(lua, &native, shared)?;
     let own = Rc::clone(shared);
     native.set(
         "register_function",
@@ -264,15 +264,19 @@ fn log_line(lua: &Lua, args: &MultiValue) -> Result<(i64, Value)> {
 }
 
 /// Adds `math.random` and `math.randomseed`, which give the same sequence on every platform.
-fn add_random(lua: &Lua, native: &Table) -> Result<()> {
-    let generator = Rc::new(Cell::new(Random::default()));
-    let own = Rc::clone(&generator);
+fn add_random(lua: &Lua, native: &Table, shared: &Rc<Shared>) -> Result<()> {
+    let unseeded = Cell::new(Random::default());
+    let own = Rc::clone(shared);
     native.set(
         "random",
         counted_function(lua, move |lua, args| {
-            let mut random = own.get();
+            let seeded = own.user.seeded.get();
+            let mut random = seeded.unwrap_or(unseeded.get());
             let drawn = random.fraction();
-            own.set(random);
+            match seeded {
+                Some(_) => own.user.seeded.set(Some(random)),
+                None => unseeded.set(random),
+            }
             match args.len() {
                 0 => Ok(drawn),
                 1 => {
@@ -293,11 +297,12 @@ fn add_random(lua: &Lua, native: &Table) -> Result<()> {
             }
         })?,
     )?;
+    let own = Rc::clone(shared);
     native.set(
         "randomseed",
         counted_function(lua, move |lua, args| {
             let seed = integer(lua, &args, 0)?;
-            generator.set(Random::from_seed(seed as i32));
+            own.user.seeded.set(Some(Random::from_seed(seed as i32)));
             Ok(())
         })?,
     )

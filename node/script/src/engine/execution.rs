@@ -201,6 +201,15 @@ impl Execution {
         })
     }
 
+    /// Gives the script the `cjson` settings and the seed of `math.random` that the earlier scripts
+    /// of `user` have left. Call this before the first [`resume`](Self::resume).
+    #[inline]
+    pub fn set_user(&mut self, user: &[u8]) {
+        if let Some(worker) = self.worker.as_ref().filter(|worker| worker.can_run()) {
+            worker.shared.user.switch_to(user);
+        }
+    }
+
     /// Limits the size of the script's reply. Encoding stops once the reply exceeds `limit` bytes.
     /// A [`Finished::reply`] longer than `limit` may therefore be incomplete, and must not be sent.
     ///

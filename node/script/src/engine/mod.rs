@@ -23,6 +23,7 @@ mod scripts;
 mod spare_blocks;
 mod stack;
 mod thread_bound;
+mod user_state;
 mod vm;
 
 pub use execution::{Execution, ParkedExecution};

@@ -1,6 +1,6 @@
 //! The generator behind `math.random`: the `rand48` LCG, which is identical on every platform.
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct Random(u64);
 
 const MASK: u64 = (1 << 48) - 1;

@@ -21,6 +21,7 @@ use crate::engine::register::Registering;
 use crate::engine::return_value::PlainEncoder;
 use crate::engine::stack::{MainStack, ScopedFunction, Stack, install_hook};
 use crate::engine::thread_bound::ThreadBound;
+use crate::engine::user_state::UserState;
 use crate::host::ScriptHost;
 
 /// The Lua garbage collector's `pause` setting. A new cycle starts when the heap reaches this
@@ -63,6 +64,7 @@ impl Default for RunState {
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
     pub(crate) run: Cell<RunState>,
+    pub(crate) user: UserState,
     /// The Lua function through which the script calls the server. Set only while a script runs.
     host: RefCell<Option<Rc<ScopedFunction>>>,
     /// The number of calls of [`Self::check`] since the host's last tick.
@@ -289,7 +291,7 @@ impl Vm {
         ));
         let shared = Rc::new(Shared::default());
         let native = api::natives(&lua, &shared, purpose, redis_version)?;
-        libs::add(&lua, &native)?;
+        libs::add(&lua, &native, &shared.user)?;
         native.set("hides_insecure_api", hides_insecure_api)?;
         let prelude = lua
             .load(include_str!("prelude.lua"))

@@ -68,10 +68,10 @@ fn lrm_policy_evicts_a_key_that_is_read_before_one_that_is_written() {
 }
 
 #[test]
-fn getfenv_and_setfenv_exist_unless_the_insecure_api_is_disabled() {
+fn getfenv_and_setfenv_exist_only_if_the_insecure_api_is_enabled() {
     let library = "#!lua name=lib\nlocal kept\nredis.register_function('f', function() \
                    kept = kept or getfenv return type(kept) end)";
-    for (options, mut exists) in [("", true), ("lua-enable-deprecated-api no", false)] {
+    for (options, mut exists) in [("", false), ("lua-enable-deprecated-api yes", true)] {
         let options = format!("enable-protected-configs yes\n{options}");
         let (mut rig, [client]) = Rig::standalone(&options).with_clients();
         rig.call(client, &[b"FUNCTION", b"LOAD", library.as_bytes()]);

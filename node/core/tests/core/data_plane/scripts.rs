@@ -33,7 +33,8 @@ fn script_replies_match_replies_recorded_from_redis() {
     let text = include_str!("../../data/scripts-7.2.6.json");
     let captured: Vec<Value> = serde_json::from_str(text).expect("the capture is JSON");
     for (version, field) in [("2", "resp2"), ("3", "resp3")] {
-        let (mut rig, [client]) = Rig::standalone("").with_clients();
+        // Redis 7.2 has `getfenv` and `setfenv`.
+        let (mut rig, [client]) = Rig::standalone("lua-enable-insecure-api yes").with_clients();
         call(&mut rig, client, &["HELLO", version]);
         for entry in &captured {
             let script = entry["script"].as_str().expect("a script");

@@ -8,9 +8,12 @@ mod structs;
 
 use mlua::{Lua, Result, Table};
 
-pub(crate) fn add(lua: &Lua, native: &Table) -> Result<()> {
+use crate::engine::user_state::UserState;
+pub(crate) use json::Settings as JsonSettings;
+
+pub(crate) fn add(lua: &Lua, native: &Table, user: &UserState) -> Result<()> {
     native.set("bit", bits::library(lua)?)?;
-    native.set("cjson", json::library(lua)?)?;
+    native.set("cjson", json::library(lua, &user.json)?)?;
     native.set("cmsgpack", msgpack::library(lua)?)?;
     native.set("struct", structs::library(lua)?)
 }

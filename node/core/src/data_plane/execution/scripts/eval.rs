@@ -255,11 +255,13 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
     if !matches!(started, Some(Ok(_))) {
         meter::end(plane);
     }
-    let execution = match started {
+    let mut execution = match started {
         Some(Ok(execution)) => execution,
         Some(Err(error)) => return plane.clients.error(call.client, &format!("ERR {error}")),
         None => return plane.clients.error(call.client, NO_SCRIPT),
     };
+    let session = plane.clients.get(call.client);
+    execution.set_user(session.map_or(b"", |session| session.user.name()));
     plane.executor.scripts.running = Some(Running::new(call, saved_flags));
     let flow = begin_script(
         plane,

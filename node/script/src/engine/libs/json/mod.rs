@@ -16,16 +16,15 @@ use mlua::{Lua, Result, Table, Value};
 use super::arguments::{bad_argument, return_encoded, string};
 use crate::engine::memory::function;
 use crate::engine::stack::{Outcome, STEPS_PER_CHECK, Stack, add_steps, library_function};
-use settings::Settings;
+pub(crate) use settings::Settings;
 
 /// The metatable field that makes `cjson.encode` write a table as an array, even if it is empty.
 const ARRAY_MARK: &str = "__is_cjson_array";
 
-/// Creates an instance of the library with independent settings.
-pub(super) fn library(lua: &Lua) -> Result<Table> {
-    let settings = Rc::new(Cell::new(Settings::default()));
+/// Creates an instance of the library that uses `settings`.
+pub(super) fn library(lua: &Lua, settings: &Rc<Cell<Settings>>) -> Result<Table> {
     let table = lua.create_table()?;
-    let own = Rc::clone(&settings);
+    let own = Rc::clone(settings);
     table.set(
         "encode",
         library_function(lua, move |stack| {
@@ -33,7 +32,7 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
             return_encoded(stack, |stack| encode::encode(stack, own.get()))
         })?,
     )?;
-    let own = Rc::clone(&settings);
+    let own = Rc::clone(settings);
     table.set(
         "decode",
         library_function(lua, move |stack| {
@@ -43,10 +42,10 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
             decode::decode(stack, own.get(), &text)
         })?,
     )?;
-    settings::add_functions(lua, &table, &settings)?;
+    settings::add_functions(lua, &table, settings)?;
     let new = |lua: &Lua, ()| {
         add_steps(lua, STEPS_PER_CHECK)?;
-        library(lua)
+        library(lua, &Rc::default())
     };
     table.set("new", function(lua, new)?)?;
     table.set("null", Value::NULL)?;

@@ -1,4 +1,4 @@
-//! The settings of `cjson`. As in Redis, a change made by one script affects all scripts.
+//! The settings of `cjson`. A change affects the later scripts of the same user.
 
 use core::cell::Cell;
 use std::rc::Rc;
@@ -16,8 +16,8 @@ pub(super) enum Invalid {
     Null,
 }
 
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Settings {
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) struct Settings {
     pub(super) sparse_convert: bool,
     pub(super) sparse_ratio: i64,
     pub(super) sparse_safe: i64,
