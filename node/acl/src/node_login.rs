@@ -31,6 +31,8 @@ pub enum NodeClaim<'a> {
     Challenge(IpAddr, &'a [u8]),
     /// Answers the challenge with this address and nonce, and names the node's ID.
     Identity(IpAddr, &'a [u8], &'a [u8]),
+    /// The default `hash-seed`, which nodes never send.
+    HashSeed,
 }
 
 impl NodeLogin {
@@ -50,6 +52,7 @@ impl NodeLogin {
             NodeClaim::Password(ip) => ("password", ip, &[]),
             NodeClaim::Challenge(ip, nonce) => ("challenge", Some(ip), &[nonce]),
             NodeClaim::Identity(ip, nonce, id) => ("identity", Some(ip), &[nonce, id]),
+            NodeClaim::HashSeed => ("hash-seed", None, &[]),
         };
         let ip = ip.map_or_else(String::new, |ip| ip.to_canonical().to_string());
         let mut mac = Hmac::<Sha256>::new_from_slice(&self.0).expect("HMAC accepts any key");

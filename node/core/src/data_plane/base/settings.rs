@@ -5,6 +5,7 @@
 
 use core::time::Duration;
 
+use shoal_acl::{NodeClaim, NodeLogin};
 use shoal_config::{Allowed, AppendFsync, Config, options};
 use shoal_keyspace::{EvictionPolicy, Extensions, KeyspaceConfig, Options};
 use shoal_rdb::{Crc64, Family, VersionCheck};
@@ -183,11 +184,22 @@ pub(crate) fn keyspace_config(config: &Config, extensions: &Extensions) -> Keysp
     let databases = u16::try_from(config.databases()).unwrap_or(u16::MAX);
     let mut settings = KeyspaceConfig::standalone(databases).with_extensions(extensions.clone());
     settings.cluster = config.cluster_enabled();
-    // Never change how the seed is derived from the option's text, so that `SCAN` cursors stay
-    // valid across versions during a rolling upgrade.
-    settings.hash_seed = config.read_bytes(options::HASH_SEED).map(Crc64::of);
+    settings.hash_seed = hash_seed(config);
     tune_keyspace(config, &mut settings.options);
     settings
+}
+
+/// Returns the seed that this node shares with others, so that their scans have the same order.
+///
+/// Never change how the seed is derived, so that cursors stay valid during a rolling upgrade.
+fn hash_seed(config: &Config) -> Option<u64> {
+    if let Some(text) = config.read_bytes(options::HASH_SEED) {
+        return Some(Crc64::of(text));
+    }
+    let secret = config.read(options::CLUSTER_AUTH_SECRET);
+    let secret = secret.filter(|_| config.read(options::CLUSTER_MANAGED))?;
+    let signature = NodeLogin::new(&secret).sign(NodeClaim::HashSeed);
+    Some(Crc64::of(signature.as_bytes()))
 }
 
 /// Updates the keyspace options that can change at runtime.
@@ -216,7 +228,8 @@ pub(crate) fn tune_keyspace(config: &Config, options: &mut Options) {
         _ => VersionCheck::Strict,
     };
     options.single_shard = config.sentinel_port() != 0;
-    // With a common seed, the bare cursors also work on the nodes of earlier releases.
+    // With the option, the bare cursors also work on the nodes of earlier releases. A derived seed
+    // still needs the check, because it differs after an upgrade or a change of the secret.
     options.checks_cursors =
         config.cluster_enabled() && config.read_bytes(options::HASH_SEED).is_none();
     options.lazy_expire = config.read(options::LAZYFREE_LAZY_EXPIRE);
