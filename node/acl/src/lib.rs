@@ -17,6 +17,7 @@ mod password_generator;
 mod selector;
 mod user;
 mod users;
+mod visibility;
 
 #[expect(deprecated, reason = "re-exported for compatibility")]
 pub use compat::Tokens;

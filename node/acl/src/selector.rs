@@ -112,6 +112,10 @@ impl Selector {
         self.allow_all.contains(AllowAll::DATABASES)
     }
 
+    pub(crate) fn allows_database(&self, db: usize) -> bool {
+        self.allows_all_databases() || self.databases.contains(&db)
+    }
+
     pub(crate) const fn is_unrestricted(&self) -> bool {
         self.commands.allows_all() && self.allow_all.is_all()
     }

@@ -48,6 +48,7 @@ pub struct Ctx<'a> {
     /// so, expired keys and hash fields remain visible, and a past expiry time deletes nothing.
     pub from_primary: bool,
     /// Whether the client may read keys that the command does not name, as `SORT` patterns do.
+    /// If not, listings have only the keys of [`Keyspace::set_listed_keys`].
     pub all_keys: bool,
     /// Whether the command may block. A handler that blocks sets this to [`Blocking::Wanted`].
     pub blocking: Blocking,

@@ -145,6 +145,8 @@ pub struct Keyspace {
     strict_expiry: StrictExpiry,
     /// Whether the cursors of `SCAN` in an unsharded database identify the hash seed.
     pub(crate) checks_scans: bool,
+    /// The patterns of the keys that a command without `Ctx::all_keys` lists.
+    pub(crate) listed_keys: Vec<Vec<u8>>,
     /// The number from which a command may not name an empty database.
     database_limit: Option<usize>,
     evictor: Evictor,
@@ -171,6 +173,7 @@ impl Keyspace {
             expirer: Expirer::default(),
             strict_expiry: StrictExpiry::default(),
             checks_scans: false,
+            listed_keys: Vec::new(),
             database_limit: None,
             evictor: Evictor::default(),
             options: config.options,
@@ -351,15 +354,21 @@ impl Keyspace {
     /// Returns up to `max` keys of a slot in one database (cluster mode).
     #[must_use]
     pub fn keys_of(&self, db: usize, slot: Slot, max: usize) -> Vec<Vec<u8>> {
-        let entries = self
-            .tables
-            .table_of_slot(db, slot)
-            .into_iter()
-            .flat_map(Table::iter);
-        entries
-            .take(max)
-            .map(|entry| entry.key().to_vec())
-            .collect()
+        let names = self.key_names(db, slot);
+        names.take(max).map(<[u8]>::to_vec).collect()
+    }
+
+    /// Returns all names of which [`Self::keys_of`] copies the first.
+    pub fn key_names(&self, db: usize, slot: Slot) -> impl Iterator<Item = &[u8]> {
+        let table = self.tables.table_of_slot(db, slot);
+        let entries = table.into_iter().flat_map(Table::iter);
+        entries.map(|entry| entry.key())
+    }
+
+    /// Sets the glob patterns of the keys that `KEYS`, `SCAN` and `RANDOMKEY` return to a client
+    /// without [`Ctx::all_keys`](crate::Ctx::all_keys). There are none by default.
+    pub fn set_listed_keys(&mut self, patterns: Vec<Vec<u8>>) {
+        self.listed_keys = patterns;
     }
 
     /// Scans a slot of one database (cluster mode), and calls `f` with a few keys and their

@@ -38,6 +38,7 @@ mod shared_settings;
 mod stub;
 pub(crate) mod tracking;
 pub(crate) mod transactions;
+pub(crate) mod visibility;
 pub(crate) mod wait;
 
 use core::time::Duration;

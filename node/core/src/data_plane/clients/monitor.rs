@@ -11,6 +11,7 @@ use shoal_keyspace::command::CommandSpec;
 use shoal_resp::Args;
 
 use super::redact::redacted;
+use super::visibility::HIDDEN_ARGS;
 use super::{Clients, Flags};
 use crate::data_plane::base::{Call, ClientId, Flow, Outbox};
 
@@ -48,19 +49,27 @@ impl Monitors {
         // Writing to a string cannot fail.
         let _ = write!(line, "{seconds}.{rest:06} [{db} {address}]");
         let mut line = line.into_bytes();
+        let mut short_line = line.clone();
+        for word in spec.name.split('|').map(str::as_bytes).chain([HIDDEN_ARGS]) {
+            short_line.push(b' ');
+            quote(word, &mut short_line);
+        }
         for arg in redacted(spec, args) {
             line.push(b' ');
             quote(arg, &mut line);
         }
         // Quoted arguments are ASCII, so the conversion is lossless.
-        let line = String::from_utf8_lossy(&line);
+        let [line, short_line] = [&line, &short_line].map(|text| String::from_utf8_lossy(text));
         for &monitor in &self.clients {
             // Skip a client that was closed or ran `RESET` during this command. It has left
             // `MONITOR` mode, but is still in the list.
             if !clients.flags_of(monitor).contains(Flags::MONITOR) {
                 continue;
             }
-            clients.reply(monitor).simple(&line);
+            let is_visible =
+                args.len() == 1 || clients.visibility(monitor).has_arguments(db, spec, args);
+            let shown = if is_visible { &line } else { &short_line };
+            clients.reply(monitor).simple(shown);
             if !clients.enforce_output_limit(monitor, outbox) {
                 clients.announce(monitor, outbox);
             }

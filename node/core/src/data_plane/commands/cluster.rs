@@ -75,7 +75,19 @@ pub(crate) fn getkeysinslot(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
     {
         return Err(OTHER_DATABASES.into());
     }
-    Ok(Reply::Bulks(cx.keyspace.keys_of(db, slot, count)))
+    let visibility = cx.clients.visibility(call.client);
+    let names = || cx.keyspace.key_names(db, slot);
+    // A tool would take the slot for empty, and assign it to the target without the hidden keys.
+    let is_open = cx.view.migrating(slot).is_some() || cx.view.importing(slot).is_some();
+    if is_open && !visibility.has_all_keys(db) && names().any(|key| !visibility.has_key(db, key)) {
+        return Err(
+            "NOPERM This slot is being migrated, and has keys that the user may not read".into(),
+        );
+    }
+    let visible = names().filter(|key| visibility.has_key(db, key));
+    Ok(Reply::Bulks(
+        visible.take(count).map(<[u8]>::to_vec).collect(),
+    ))
 }
 
 const OTHER_DATABASES: &str = "ERR This slot is being migrated and also has keys in other \

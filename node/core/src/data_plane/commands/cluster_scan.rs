@@ -144,6 +144,7 @@ fn scan(
 ) -> (Option<(Slot, u64)>, Vec<Vec<u8>>) {
     let (db, now) = (cx.clients.db_of(call.client), call.now.unix());
     let owner = |slot| cx.view.owner(slot).map(|node| node.id);
+    let visibility = cx.clients.visibility(call.client);
     let (mut examined, mut found) = (0, Vec::new());
     loop {
         if examined >= options.count {
@@ -153,7 +154,7 @@ fn scan(
             examined += 1;
             let mut on_key = |key: &[u8], kind: &str| {
                 examined += 1;
-                if options.matches(key, kind) {
+                if options.matches(key, kind) && visibility.has_key(db, key) {
                     found.push(key.to_vec());
                 }
             };

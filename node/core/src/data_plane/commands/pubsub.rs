@@ -122,7 +122,12 @@ pub(crate) fn channels(cx: SubscriptionContext<'_>, call: &Call<'_>, topic: Topi
     if call.args.len() > 3 {
         return cx.clients.wrong_arity(call);
     }
-    let matches = |name: &&Vec<u8>| call.arg(2).is_none_or(|it| glob_matches(it, name));
+    let visibility = cx.clients.visibility(call.client);
+    let matches = |name: &&Vec<u8>| {
+        call.arg(2)
+            .is_none_or(|pattern| glob_matches(pattern, name))
+            && visibility.has_channel(name)
+    };
     let names: Vec<_> = cx.pubsub.listeners(topic).keys().filter(matches).collect();
     cx.clients.reply(call.client).bulks(&names);
     Flow::Next
@@ -131,11 +136,13 @@ pub(crate) fn channels(cx: SubscriptionContext<'_>, call: &Call<'_>, topic: Topi
 /// Handles `PUBSUB NUMSUB [channel …]` and `PUBSUB SHARDNUMSUB [shardchannel …]`.
 pub(crate) fn numsub(cx: SubscriptionContext<'_>, call: &Call<'_>, topic: Topic) -> Flow {
     let listeners = cx.pubsub.listeners(topic);
+    let visibility = cx.clients.visibility(call.client);
     let mut reply = cx.clients.reply(call.client);
     reply.array((call.args.len() - 2) * 2);
     for name in call.args.iter().skip(2) {
         reply.bulk(name);
-        reply.count(listeners.get(name).map_or(0, |all| all.len()));
+        let subscribers = listeners.get(name).filter(|_| visibility.has_channel(name));
+        reply.count(subscribers.map_or(0, |all| all.len()));
     }
     Flow::Next
 }

@@ -2,7 +2,7 @@
 
 use shoal_acl::{Databases, User};
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, KeyspaceHandler, attributes};
-use shoal_keyspace::{Blocking, Ctx, Propagation, Shortage};
+use shoal_keyspace::{Blocking, Ctx, Keyspace, Propagation, Shortage};
 use shoal_resp::{Args, ReplyWriter, Version};
 
 use super::{KnownKeys, Recorder, audit};
@@ -30,13 +30,23 @@ const BULK_FRAMING_MAX: usize = 32;
 /// Returns whether the ACL rules let `user` read every key with this command. Only commands that
 /// read keys not named in their arguments are checked, such as `SORT` with a `BY` or `GET` pattern.
 /// Returns `true` for all other commands.
+///
+/// On a managed node, that includes the commands that list keys. If the result is `false`,
+/// `keyspace` then has the patterns of the names that the user may see.
 #[inline]
 pub(super) fn reads_all_keys(
+    keyspace: &mut Keyspace,
+    is_managed: bool,
     user: &User,
     databases: Databases,
     spec: &CommandSpec,
     args: Args<'_>,
 ) -> bool {
+    let db = databases.selected;
+    if is_managed && attributes(spec).contains(Attributes::SCANS_KEYS) && !user.sees_all_keys(db) {
+        keyspace.set_listed_keys(user.readable_patterns(db).map(<[u8]>::to_vec).collect());
+        return false;
+    }
     !attributes(spec).contains(Attributes::READS_UNNAMED_KEYS)
         || user.may_read_all_keys_in(databases, spec, args)
 }
@@ -263,12 +273,14 @@ fn keyspace_context<'a>(
     apply_import_mode(plane, client, spec);
     let may_share = keys.may_share && plane.clients.may_share_replies();
     let limits = plane.clients.reply_limits;
+    let is_managed = plane.clients.management.is_some();
     let session = plane.clients.get_with_buffer(client)?;
     let as_7_0 = plane.keyspace.options().encodings_of_7_0;
     let all_keys = !session.flags.contains(Flags::ACL_RESTRICTED) || {
         let (selected, count) = (session.db, plane.env.settings.databases);
         let databases = Databases { selected, count };
-        reads_all_keys(&session.user, databases, spec, request.args)
+        let (keyspace, user) = (&mut plane.keyspace, &session.user);
+        reads_all_keys(keyspace, is_managed, user, databases, spec, request.args)
     };
     let untouched = session.flags.contains(Flags::NO_TOUCH)
         && !attributes(spec).contains(Attributes::ALWAYS_TOUCHES);

@@ -25,13 +25,18 @@ pub(crate) struct Publisher<'a> {
 impl Publisher<'_> {
     /// Delivers a message to the subscribers on this node, and returns their number.
     pub(crate) fn deliver(&mut self, topic: Topic, channel: &[u8], message: &[u8]) -> i64 {
-        let mut except = Flags::empty();
-        if topic == Topic::Channel && self.is_proxied_elsewhere(channel) {
-            except = Flags::PROXIED;
-        }
-        let delivered =
-            self.pubsub
-                .deliver(topic, channel, message, except, self.clients, self.outbox);
+        let skips_proxies = topic == Topic::Channel && self.is_proxied_elsewhere(channel);
+        let is_skipped = |clients: &Clients, client| {
+            skips_proxies && clients.flags_of(client).contains(Flags::PROXIED)
+        };
+        let delivered = self.pubsub.deliver(
+            topic,
+            channel,
+            message,
+            is_skipped,
+            self.clients,
+            self.outbox,
+        );
         if topic == Topic::Shard && self.env.settings.slot_stats {
             let slot = Slot::of_key(channel);
             self.slot_stats.count_sent(Some(slot), delivered.bytes);

@@ -11,12 +11,18 @@ use crate::key_counts::KeyFilter;
 use crate::room::ELEMENT_BYTES;
 use crate::table::{END, POSITION_BITS, reverse_cursor_bits};
 use rand_core::Rng;
-use shoal_commands::Glob;
+use shoal_commands::{Glob, glob_matches};
 
 /// The number of entries by which prefetching runs ahead in `KEYS`.
 const PREFETCH_DISTANCE: usize = 16;
 /// The number of unplaced keys that one `SCAN` of a script moves.
 const PLACED_PER_SCAN: usize = 1024;
+
+/// Returns whether the client may see the name `key`.
+#[inline]
+fn is_listed(all_keys: bool, patterns: &[Vec<u8>], key: &[u8]) -> bool {
+    all_keys || patterns.iter().any(|pattern| glob_matches(pattern, key))
+}
 
 /// Implements `KEYS pattern`.
 pub(crate) fn keys(ctx: &mut Ctx<'_>) {
@@ -36,6 +42,9 @@ pub(crate) fn keys(ctx: &mut Ctx<'_>) {
         for entry in entries.iter() {
             if let Some(later) = ahead.next() {
                 later.prefetch();
+            }
+            if !is_listed(ctx.all_keys, &ctx.keyspace.listed_keys, entry.key()) {
+                continue;
             }
             // Without strict expiry, leave expired keys to the active expiry cycle.
             let visible = ctx.sees_expired() || !is_expired(entry, ctx.now);
@@ -102,6 +111,7 @@ pub(crate) fn scan(ctx: &mut Ctx<'_>) -> Outcome {
                 expired.push(entry.key().to_vec());
             } else if options.matches_type(entry.type_name())
                 && options.matches_pattern(entry.key())
+                && is_listed(ctx.all_keys, &ctx.keyspace.listed_keys, entry.key())
             {
                 bytes += entry.key().len() + ELEMENT_BYTES;
                 found.push(entry.key().to_vec());
@@ -213,7 +223,11 @@ pub(crate) fn randomkey(ctx: &mut Ctx<'_>) {
     let access = ctx.access();
     let mut chosen = None;
     for _ in 0..TRIES {
-        let Some(key) = random_key(ctx) else {
+        let key = match ctx.all_keys {
+            true => random_key(ctx),
+            false => random_listed_key(ctx),
+        };
+        let Some(key) = key else {
             chosen = None;
             break;
         };
@@ -238,4 +252,34 @@ fn random_key(ctx: &mut Ctx<'_>) -> Option<Vec<u8>> {
     table
         .random(&mut keyspace.rng)
         .map(|entry| entry.key().to_vec())
+}
+
+/// Returns a random key whose name the client may see. If few keys qualify, this visits all.
+#[cold]
+fn random_listed_key(ctx: &mut Ctx<'_>) -> Option<Vec<u8>> {
+    const DRAWS: usize = 100;
+    for _ in 0..DRAWS {
+        let key = random_key(ctx)?;
+        if is_listed(false, &ctx.keyspace.listed_keys, &key) {
+            return Some(key);
+        }
+    }
+    let (sees_expired, keyspace) = (ctx.sees_expired(), &mut *ctx.keyspace);
+    let db = keyspace.tables.visible(ctx.db)?;
+    let (mut chosen, mut count, mut from) = (None, 0, 0);
+    while let Some(table) = db.next_with(from, KeyFilter::All) {
+        for entry in db.table(table)?.iter() {
+            if (sees_expired || !is_expired(entry, ctx.now))
+                && is_listed(false, &keyspace.listed_keys, entry.key())
+            {
+                // Reservoir sampling gives each key the same chance.
+                count += 1;
+                if keyspace.rng.next_u64().is_multiple_of(count) {
+                    chosen = Some(entry);
+                }
+            }
+        }
+        from = table + 1;
+    }
+    chosen.map(|entry| entry.key().to_vec())
 }

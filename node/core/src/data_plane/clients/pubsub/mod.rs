@@ -143,19 +143,19 @@ impl PubSub {
 
     /// Delivers a message to the matching subscribers on this node.
     ///
-    /// Subscribers with one of the flags `except` are skipped.
+    /// The subscribers that `is_skipped` selects do not get it.
     pub(crate) fn deliver(
         &self,
         topic: Topic,
         channel: &[u8],
         message: &[u8],
-        except: Flags,
+        is_skipped: impl Fn(&Clients, ClientId) -> bool,
         clients: &mut Clients,
         outbox: &mut Outbox,
     ) -> Delivered {
         let mut delivered = Delivered::default();
         let mut push = |client, message: &mut Message<'_>| {
-            if !except.is_empty() && clients.flags_of(client).intersects(except) {
+            if is_skipped(clients, client) {
                 return None;
             }
             clients.push_message(client, outbox, message)

@@ -4,7 +4,7 @@ use shoal_keyspace::KeyEvent;
 
 use super::{PubSub, Topic};
 use crate::data_plane::base::{Notifications, Outbox};
-use crate::data_plane::clients::{Clients, Flags};
+use crate::data_plane::clients::Clients;
 
 impl Notifications {
     /// Publishes a keyspace notification to the subscribers on this node. As in Redis, it is not
@@ -17,9 +17,9 @@ impl Notifications {
         outbox: &mut Outbox,
     ) {
         let KeyEvent { name, db, key, .. } = event;
+        let is_hidden = |clients: &Clients, client| !clients.visibility(client).has_key(*db, key);
         let mut deliver = |channel: &[u8], message: &[u8]| {
-            let except = Flags::empty();
-            pubsub.deliver(Topic::Channel, channel, message, except, clients, outbox);
+            pubsub.deliver(Topic::Channel, channel, message, is_hidden, clients, outbox);
         };
         if self.by_key {
             let mut channel = format!("__keyspace@{db}__:").into_bytes();

@@ -112,8 +112,8 @@ pub(crate) struct Tracking {
 #[derive(Debug, Default)]
 struct Prefix {
     clients: BTreeSet<ClientId>,
-    /// The keys that have changed since the last broadcast.
-    changed: BTreeMap<Vec<u8>, Change>,
+    /// The keys that have changed since the last broadcast, each with its database.
+    changed: BTreeMap<(Vec<u8>, usize), Change>,
 }
 
 /// The most recent change to a key.
@@ -233,7 +233,7 @@ impl Tracking {
                     self.dirty_prefixes.insert(prefix.clone());
                 }
                 let change = Change { author, evicted };
-                state.changed.insert(name.key.clone(), change);
+                state.changed.insert((name.key.clone(), name.db), change);
             }
         }
         invalidate_readers(name, author, clients, keyspace, outbox);
@@ -283,8 +283,12 @@ impl Tracking {
                 let no_loop = tracking.is_some_and(|tracking| tracking.no_loop);
                 let mut keys: Vec<&[u8]> = Vec::with_capacity(changed.len());
                 let (mut evicted, mut all) = (0, 0);
-                for (key, change) in &changed {
-                    if !(no_loop && change.author == Some(listener)) {
+                let visibility = clients.visibility(listener);
+                for ((key, db), change) in &changed {
+                    let is_own = no_loop && change.author == Some(listener);
+                    // An invalidation names no database.
+                    let is_repeated = keys.last() == Some(&key.as_slice());
+                    if !is_own && !is_repeated && visibility.has_key(*db, key) {
                         keys.push(key);
                         all += key.len() as u64;
                         evicted += if change.evicted { key.len() as u64 } else { 0 };

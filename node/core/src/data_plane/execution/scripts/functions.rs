@@ -11,8 +11,9 @@ use super::cache::{FULL, admit_source};
 use super::meter::Vm;
 use super::{NO_SCRIPTING, ScriptsContext};
 use crate::data_plane::DataPlane;
-use crate::data_plane::base::{Call, ClientId, Flow, OwnedRequest, is_word};
+use crate::data_plane::base::{Call, ClientId, Flow, OwnedRequest, ReplyWriterExt, is_word};
 use crate::data_plane::clients::acl::Permissions;
+use crate::data_plane::clients::visibility::HIDDEN_ARGS;
 use crate::data_plane::dataset::functions::{LOAD_TIMEOUT, LoadHost};
 use crate::data_plane::services::command_room::is_out_of_memory;
 use crate::data_plane::services::{Propagator, note_offset};
@@ -390,6 +391,10 @@ pub(crate) fn stats(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
         return cx.clients.error(call.client, super::BUSY_SCRIPT);
     }
     let running = cx.scripts.running.as_ref();
+    let shows_args = running.is_some_and(|running| {
+        let db = cx.clients.db_of(running.client);
+        cx.clients.visibility(call.client).has_all_keys(db)
+    });
     let mut reply = cx.clients.reply(call.client);
     reply.map(2);
     reply.bulk(b"running_script");
@@ -400,9 +405,9 @@ pub(crate) fn stats(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
             reply.bulk(b"name");
             reply.bulk(&running.name);
             reply.bulk(b"command");
-            reply.array(running.command.len());
-            for word in &running.command {
-                reply.bulk(word);
+            match &running.command[..] {
+                [name, _, ..] if !shows_args => reply.bulks(&[name.as_slice(), HIDDEN_ARGS]),
+                words => reply.bulks(words),
             }
             reply.bulk(b"duration_ms");
             reply.integer(running.elapsed_millis());

@@ -350,11 +350,21 @@ impl<'a> Host<'a> {
             let timing = &mut plane.telemetry.timing;
             timing.begin_individual(plane.outbox.now.instant)
         });
-        let permissions = Permissions::of(plane);
-        let caller = permissions.clients.get(self.state.client);
+        let databases = Permissions::of(plane).databases_from(self.state.db);
+        let caller = plane.clients.get(self.state.client);
         let flags = caller.map_or(Flags::CLOSING, |session| session.flags);
-        let databases = permissions.databases_from(self.state.db);
-        let all_keys = caller.is_none_or(|it| reads_all_keys(&it.user, databases, spec, call.args));
+        let restricted = caller.filter(|_| flags.contains(Flags::ACL_RESTRICTED));
+        let all_keys = restricted.is_none_or(|session| {
+            let (keyspace, is_managed) = (&mut plane.keyspace, plane.clients.management.is_some());
+            reads_all_keys(
+                keyspace,
+                is_managed,
+                &session.user,
+                databases,
+                spec,
+                call.args,
+            )
+        });
         let untouched = flags.contains(Flags::NO_TOUCH)
             && !attributes(spec).contains(Attributes::ALWAYS_TOUCHES);
         plane.keyspace.set_no_touch(untouched);

@@ -15,6 +15,7 @@ use crate::data_plane::base::{
     is_word,
 };
 use crate::data_plane::clients::Clients;
+use crate::data_plane::clients::visibility::Visibility;
 use crate::data_plane::stats::Stats;
 use crate::data_plane::stats::timing::Timing;
 
@@ -188,14 +189,23 @@ pub(crate) fn get(mut cx: HotKeysContext<'_>, call: &Call<'_>) -> Flow {
     } else {
         SlotSet::full()
     };
+    let visibility = cx.clients.visibility(call.client);
     let mut reply = cx.clients.reply(call.client);
     if let Some(session) = &cx.hot_keys.session {
         let (end, after) = session.end.unwrap_or((call.now.instant, totals));
         let duration = end.since(session.began.instant);
-        write_session(&mut reply, session, duration, after, &all_slots);
+        write_session(
+            &mut reply,
+            session,
+            duration,
+            after,
+            &all_slots,
+            &visibility,
+        );
     } else if let Some(window) = &cx.hot_keys.window {
-        reply.array(window.last.len());
-        for hot in &window.last {
+        let visible = (window.last.iter()).filter(|hot| visibility.has_key(hot.db, &hot.key));
+        reply.array(visible.clone().count());
+        for hot in visible {
             reply.map(3);
             reply.field("key").bulk(&hot.key);
             reply.counts(&[("db", hot.db as u64), ("qps", hot.per_second)]);
@@ -212,6 +222,7 @@ fn write_session(
     duration: Duration,
     after: Totals,
     all_slots: &SlotSet,
+    visibility: &Visibility,
 ) {
     let (before, sampled, every) = (session.before, session.sampled, session.sampler.every);
     let (cpu, net) = (&session.by_nanos, &session.by_bytes);
@@ -269,7 +280,10 @@ fn write_session(
         reply.field(name).count(*value);
     }
     for (name, top, unit) in lists {
-        let weights = top.iter().map(|hot| (hot, hot.weight() * every / unit));
+        let visible = top
+            .iter()
+            .filter(|hot| visibility.has_key(hot.db, &hot.key));
+        let weights = visible.map(|hot| (hot, hot.weight() * every / unit));
         let hot: Vec<_> = weights.take(session.count).collect();
         reply.field(name).array(2 * hot.len());
         for (counter, weight) in hot {

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use super::{Timing, TimingContext};
 use crate::data_plane::base::{Call, Flow, Outcome, Reply, ReplyWriterExt};
+use crate::data_plane::clients::visibility::HIDDEN_ARGS;
 
 /// The default count of `SLOWLOG GET`.
 const DEFAULT_COUNT: i64 = 10;
@@ -135,6 +136,8 @@ pub(crate) fn get(cx: TimingContext<'_>, call: &Call<'_>) -> Outcome {
         _ => return Err("ERR count should be greater than or equal to -1".into()),
     };
     let entries = log.entries.iter().take(count);
+    // An entry has no database, and its keys may be cut off.
+    let shows_args = (cx.clients.visibility(call.client)).has_all_databases(cx.settings.databases);
     let mut reply = cx.clients.reply(call.client);
     reply.array(entries.len());
     for (id, entry) in entries {
@@ -142,7 +145,10 @@ pub(crate) fn get(cx: TimingContext<'_>, call: &Call<'_>) -> Outcome {
         reply.integer(*id);
         reply.integer(entry.unix_seconds);
         reply.count(entry.amount);
-        reply.bulks(&entry.args);
+        match &entry.args[..] {
+            [name, _, ..] if !shows_args => reply.bulks(&[name.as_slice(), HIDDEN_ARGS]),
+            args => reply.bulks(args),
+        }
         reply.bulk(entry.address.as_bytes());
         reply.bulk(&entry.client_name);
     }
