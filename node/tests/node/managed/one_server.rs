@@ -186,7 +186,7 @@ fn readonly_moves_a_client_to_the_proxy_with_its_pipeline() {
 }
 
 #[test]
-fn wait_counts_only_the_known_copies_of_a_write_from_before_a_move_to_the_proxy() {
+fn readonly_client_stays_until_wait_can_count_all_copies_of_its_write() {
     let cluster = Recommended::found("");
     let primary = primary(&cluster);
     let [mut confirmed, mut unconfirmed] = [(); 2].map(|()| connect(&cluster, primary));
@@ -195,12 +195,20 @@ fn wait_counts_only_the_known_copies_of_a_write_from_before_a_move_to_the_proxy(
     cluster.nodes[(primary + 1) % 3].signal("STOP");
     unconfirmed.ok(&["SET", "second", "value"]);
     assert_eq!(unconfirmed.number(&["WAIT", "1", "0"]), 1);
-    for (mut client, is_met) in [(unconfirmed, false), (confirmed, true)] {
+    for client in [&mut unconfirmed, &mut confirmed] {
         client.ok(&["READONLY"]);
         // This write changes nothing, and needs no replica.
         assert_eq!(client.number(&["DEL", "missing"]), 0);
-        assert!(!client.text(&["INFO", "proxy"]).contains("proxy_path:"));
-        assert_eq!(client.number(&["WAIT", "2", "100"]) == 2, is_met);
+    }
+    assert_eq!(unconfirmed.number(&["WAIT", "2", "100"]), 1);
+    cluster.nodes[(primary + 1) % 3].signal("CONT");
+    for mut client in [unconfirmed, confirmed] {
+        assert_eq!(client.number(&["WAIT", "2", "0"]), 2);
+        wait_long("the move to the proxy", || {
+            client.text(&["GET", "missing"]);
+            !client.text(&["INFO", "proxy"]).contains("proxy_path:")
+        });
+        assert_eq!(client.number(&["WAIT", "2", "0"]), 2);
     }
 }
 

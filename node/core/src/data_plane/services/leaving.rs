@@ -5,8 +5,8 @@ use shoal_resp::Args;
 
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::ClientId;
-use crate::data_plane::clients::Flags;
 use crate::data_plane::clients::room::LISTENING;
+use crate::data_plane::clients::{Flags, Session, wait};
 use crate::data_plane::relay::Exit;
 use crate::data_plane::replication::sync::accesses_data;
 
@@ -44,7 +44,28 @@ pub(crate) fn seek_replica(plane: &mut DataPlane, client: ClientId, args: Args<'
         && (session.transaction.as_ref()).is_none_or(|it| it.watched() == 0 && !it.is_touched())
         && suits_proxy(plane, &session.state(history, now))
         && password.is_none_or(|it| session.user.accepts(it))
+        && !awaits_copies(plane, session)
     {
         ask_to_leave(plane, client, Exit::ToProxy);
     }
+}
+
+/// Returns whether `WAIT` or `WAITAOF` could still report more copies of the client's last write.
+/// The proxy would keep reporting those that exist at the move.
+fn awaits_copies(plane: &DataPlane, session: &Session) -> bool {
+    // The client has not written, or a failover may have lost its write.
+    if matches!(session.write_offset.0, 0 | u64::MAX) {
+        return false;
+    }
+    let has_synced = |position| plane.persistence.aof.has_synced(position);
+    let [applied, local, synced] = wait::confirmations(
+        &plane.clients,
+        session.id,
+        &plane.replication.primary,
+        has_synced,
+    );
+    let view = &plane.env.view;
+    let replicas = view.replicas_of(view.myself()).filter(|node| !node.failing);
+    let replicas = replicas.count() as u64;
+    applied < replicas || (plane.env.config.appendonly() && (local == 0 || synced < replicas))
 }

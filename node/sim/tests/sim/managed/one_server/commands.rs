@@ -255,6 +255,8 @@ fn handover_keeps_the_transaction_of_a_readonly_client() {
     text(world, hosts[1], &["CLUSTER", "FAILOVER"]);
     wait_for(world, "the failover", |world| roles(world)[0] == hosts[1]);
     client.expect(world, &[("INCR a", "QUEUED"), ("EXEC", "OK 1")]);
+    // The client stays until its write has all copies.
+    world.run_for(Duration::from_secs(5)).unwrap();
     client.send(world, "GET a");
     wait_for(world, "the move", |it| !it.is_connected(client.connection));
     assert!(world.take_departure(client.connection).is_some());
