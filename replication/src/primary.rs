@@ -528,6 +528,16 @@ impl Primary {
         peer.map_or((0, None), |peer| (peer.port, peer.node_id))
     }
 
+    /// Returns whether a connection has introduced itself as a server that is no cluster node, or
+    /// names no node ID. Tools that only read the stream announce no port, or lack `capa psync2`.
+    #[must_use]
+    pub fn is_standalone_server(&self, key: ReplicaKey) -> bool {
+        self.peers.get(&key).is_some_and(|peer| {
+            let is_tool = peer.snapshot_only || peer.is_passive;
+            peer.port != 0 && peer.capa_psync2 && peer.node_id.is_none() && !is_tool
+        })
+    }
+
     /// Returns whether a connection has announced `capa coordinated-failover`.
     #[doc(hidden)]
     #[must_use]

@@ -21,6 +21,7 @@ use crate::data_plane::persistence::lost_data::LostData;
 use crate::data_plane::replication::handover::{FailoverTimeout, synced_replicas};
 use crate::data_plane::replication::{Replication, offset};
 use crate::data_plane::resharding::slot_changes::SlotReplicator;
+use crate::data_plane::services::partial_replicas::{self, SEVERAL_SHARDS};
 use crate::data_plane::services::unblock;
 use crate::data_plane::stats::Stats;
 use crate::data_plane::workflows::{
@@ -222,6 +223,9 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if has_pending_output(&plane.clients, call) {
         return plane.clients.error(call.client, PENDING_OUTPUT);
     }
+    if partial_replicas::is_partial(plane, call.client) {
+        return plane.clients.error(call.client, SEVERAL_SHARDS);
+    }
     // A replica can learn of a promotion before the new primary does, or later. Waiting until one of
     // them has caught up is faster than a refusal, which the replica would retry after a second.
     let identity = plane.replication.primary.sync_identity(key_of(call.client));
@@ -332,7 +336,12 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 }
 
 /// Handles `SYNC`, the predecessor of `PSYNC`, which always starts a full resync.
-pub(crate) fn sync(cx: ReplicationContext<'_>, call: &Call<'_>) -> Flow {
+pub(crate) fn sync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    // Redis falls back to this command after an error reply to `PSYNC`.
+    if partial_replicas::is_partial(plane, call.client) {
+        return plane.clients.error(call.client, SEVERAL_SHARDS);
+    }
+    let cx = ReplicationContext::from(plane);
     if has_pending_output(cx.clients, call) {
         return cx.clients.error(call.client, PENDING_OUTPUT);
     }

@@ -16,6 +16,7 @@ pub(crate) mod lag;
 pub(crate) mod leaving;
 mod maxmemory;
 mod output;
+pub(crate) mod partial_replicas;
 mod placement;
 mod propagation;
 mod publisher;

@@ -17,7 +17,8 @@ use crate::data_plane::replication::{StatusReporter, has_lost_primary, offset};
 use crate::data_plane::resharding::slot_changes::SlotReplicator;
 use crate::data_plane::sentinel::{SentinelContext, standalone};
 use crate::data_plane::services::{
-    Propagator, Publisher, guard, reconcile_clients, resync, scheduler, unblock, update_slow_path,
+    Propagator, Publisher, guard, partial_replicas, reconcile_clients, resync, scheduler, unblock,
+    update_slow_path,
 };
 use crate::management::ToManager;
 use crate::messages::{ToControl, ToData, Topology};
@@ -115,6 +116,7 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
             if let Some(sync) = &mut plane.replication.sync {
                 sync.handle_view(&plane.env.view);
             }
+            partial_replicas::disconnect(plane);
             Notifier::of(plane).leaving_keys(&previous);
             unblock::redirect_blocked(plane);
             plane.registry.pubsub.unsubscribe_lost_slots(
