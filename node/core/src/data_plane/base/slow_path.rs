@@ -51,6 +51,8 @@ bitflags! {
         const SLOWED = 1 << 18;
         /// `standby` is on.
         const STANDBY = 1 << 19;
+        /// Another node of this shard has fewer databases.
+        const DATABASES = 1 << 20;
     }
 }
 

@@ -346,6 +346,16 @@ pub(super) fn check_and_run(
         }
         return Admission::of(plane).reject(client, spec, &text);
     }
+    // The client may have selected the database before it was closed.
+    if plane.slow_path.contains(SlowPath::DATABASES)
+        && flags.intersects(MAY_WRITE)
+        && !spec.flags.contains(CommandFlags::PUBSUB)
+        && !plane.keyspace.is_database_open(plane.clients.db_of(client))
+    {
+        let text = "ERR DB index is out of range on another node of this shard. Raise its \
+                    cluster-databases";
+        return Admission::of(plane).reject(client, spec, text);
+    }
     if caller.contains(Flags::STUB) {
         return reject_stub(plane, client, spec);
     }

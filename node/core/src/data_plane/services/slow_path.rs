@@ -70,6 +70,9 @@ fn current_flags(plane: &DataPlane) -> SlowPath {
     slow.set(SlowPath::YIELDING, plane.persistence.lost_data.is_lost());
     let refusal = plane.clients.refusal_for(Flags::empty());
     slow.set(SlowPath::REFUSING, refusal.is_some());
+    let management = plane.clients.management.as_ref();
+    let limit = management.and_then(|management| management.database_limit);
+    slow.set(SlowPath::DATABASES, limit.is_some());
     slow.set(SlowPath::REPLICA, upstream.is_some());
     slow.set(SlowPath::MIN_REPLICAS, wants_replicas);
     if plane.dataset.evictor.is_over() {
