@@ -143,6 +143,8 @@ impl Proxy {
         let (port, home) = (free_port(), tempfile::tempdir()?);
         let mut command = Program::Shoal.command();
         command.args(["proxy", seed, "--bind", "127.0.0.1"]);
+        // Like the other proxies, send a pipeline to all shards at once.
+        command.args(["--proxy-order", "slot"]);
         command.args(["--port", &port.to_string()]);
         Ok(Self {
             name: "Shoal",

@@ -71,8 +71,12 @@ pub(crate) fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
 /// Starts a cluster with a proxy in each node. Returns the first proxy's port, and the nodes.
 fn start_cluster(shards: usize) -> Result<(u16, Vec<Server>), Box<dyn Error>> {
     let ports = Vec::from_iter((0..shards).map(|_| free_port()));
-    let start =
-        |port: &u16| cluster::start_node(Program::Shoal, &["--proxy-port", &port.to_string()]);
+    let start = |port: &u16| {
+        cluster::start_node(
+            Program::Shoal,
+            &["--proxy-port", &port.to_string(), "--proxy-order", "slot"],
+        )
+    };
     let nodes = cluster::form(ports.iter().map(start), shards)?;
     wait_until_serving(ports[0], shards)?;
     Ok((ports[0], nodes))

@@ -42,7 +42,7 @@ pub struct Config {
     /// cut off from the cluster for this time, or once their primary has not answered for twice this
     /// time without being flagged as failed. Default: 15 seconds.
     pub node_timeout: Duration,
-    /// The commands of a client that execute in the order sent.
+    /// The commands of a client that execute in the order sent. Default: [`Order::Strict`].
     pub order: Order,
     /// The limit in bytes for all buffers and cached scripts. A request, a transaction or a merged
     /// reply may take a third of it. Default: 256 MiB.
@@ -75,8 +75,11 @@ pub struct Config {
     /// If set, new clients' logins, denials and selected commands cause an
     /// [`Output::Audit`](crate::Output::Audit). Default: `None`.
     pub audit: Option<Selection>,
+    /// Whether a command such as `MSET`, `MGET` or `FLUSHDB` may have keys in several slots, and
+    /// then runs in parts that are not atomic together. Default: `false`.
+    pub splits_commands: bool,
     /// Whether a transaction without `WATCH` may have keys in several slots, and then runs as one
-    /// transaction per slot. Default: `false`.
+    /// transaction per slot. Implies `splits_commands`. Default: `false`.
     pub splits_transactions: bool,
     /// The time after which a client is closed if it is idle and has no subscription. Default: `None`.
     pub idle_timeout: Option<Duration>,
@@ -90,9 +93,9 @@ pub struct Config {
 #[non_exhaustive]
 pub enum Order {
     /// The commands for one slot, so that a pipeline runs on all shards in parallel.
-    #[default]
     Slot,
-    /// All commands.
+    /// All commands, which costs a round trip whenever the shard changes.
+    #[default]
     Strict,
 }
 
@@ -110,7 +113,7 @@ impl Config {
             zone: None,
             hold_timeout: Duration::from_secs(30),
             node_timeout: Duration::from_secs(15),
-            order: Order::Slot,
+            order: Order::Strict,
             max_memory: 256 << 20,
             memory_share: usize::MAX,
             max_memory_on_demand: 0,
@@ -121,10 +124,16 @@ impl Config {
             protected_mode: true,
             catalog: Catalog::default(),
             audit: None,
+            splits_commands: false,
             splits_transactions: false,
             idle_timeout: None,
             max_links: usize::MAX,
         }
+    }
+
+    /// Returns whether a command may run in parts that are not atomic together.
+    pub(crate) const fn may_split_commands(&self) -> bool {
+        self.splits_commands || self.splits_transactions
     }
 
     /// Returns the size below which the proxy keeps its memory by letting clients wait.

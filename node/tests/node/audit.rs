@@ -344,7 +344,11 @@ fn proxy_records_the_address_of_its_client() {
     let own_log = dir.path().join(FILE);
     let process = ProxyProcess::start(
         &nodes[0].address(),
-        &["--audit-log", own_log.to_str().unwrap()],
+        &[
+            "--audit-log",
+            own_log.to_str().unwrap(),
+            crate::proxy::SPLIT_ARG,
+        ],
     );
     for (port, path) in [(proxied.port, nodes[5].file(FILE)), (process.port, own_log)] {
         let (mut client, address) = connect(port);
@@ -381,7 +385,11 @@ fn proxy_records_the_address_of_its_client() {
 
 #[test]
 fn proxy_records_the_denials_of_split_and_abandoned_commands() {
-    let options = ["audit-log audit.log", "proxy-transactions split"];
+    let options = [
+        "audit-log audit.log",
+        "proxy-transactions split",
+        "proxy-order slot",
+    ];
     let proxied = Proxied::start(Place::Node, &options);
     let nodes = &proxied.cluster.nodes;
     for node in nodes {

@@ -60,9 +60,13 @@ pub(crate) struct Options {
     /// unit (4s) [default: 30000].
     #[arg(long, value_name = "TIME", value_parser = terminal::milliseconds)]
     proxy_hold_timeout: Option<u32>,
-    /// Commands of a pipeline that execute in the order sent: those of one slot, or all [default:
-    /// slot].
-    #[arg(long, value_name = "slot|strict")]
+    /// Whether a command such as MSET or MGET with keys in several slots is refused, or runs in
+    /// parts that are not atomic together [default: atomic].
+    #[arg(long, value_name = "atomic|split")]
+    proxy_multi_key: Option<String>,
+    /// Commands of a pipeline that execute in the order sent: all, or only those of one slot
+    /// [default: strict].
+    #[arg(long, value_name = "strict|slot")]
     proxy_order: Option<String>,
     /// Whether a transaction with keys in several slots is refused, or runs as one transaction per
     /// slot [default: atomic].
@@ -129,6 +133,7 @@ impl Options {
             ("protected-mode", &self.protected_mode),
             ("proxy-hold-timeout", &hold_timeout),
             ("proxy-maxmemory", &self.proxy_maxmemory),
+            ("proxy-multi-key", &self.proxy_multi_key),
             ("proxy-order", &self.proxy_order),
             ("proxy-transactions", &self.proxy_transactions),
             ("timeout", &self.timeout),

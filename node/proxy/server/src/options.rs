@@ -50,18 +50,19 @@ impl Options {
     }
 
     /// Takes these options from a node's configuration: `proxy-hold-timeout`, `proxy-maxmemory`,
-    /// `proxy-order`, `proxy-transactions`, `availability-zone`, `bind-source-addr`,
-    /// `client-query-buffer-limit`, `io-uring`, `maxclients`, `protected-mode`, `tcp-keepalive` and
-    /// `timeout`.
+    /// `proxy-multi-key`, `proxy-order`, `proxy-transactions`, `availability-zone`,
+    /// `bind-source-addr`, `client-query-buffer-limit`, `io-uring`, `maxclients`, `protected-mode`,
+    /// `tcp-keepalive` and `timeout`.
     pub fn apply(&mut self, config: &shoal_config::Config) {
         let size = |value: u64| usize::try_from(value).unwrap_or(usize::MAX);
         let proxy = &mut self.proxy;
         proxy.hold_timeout = config.read(options::PROXY_HOLD_TIMEOUT);
         proxy.max_memory = size(config.read(options::PROXY_MAXMEMORY));
         proxy.order = match config.read(options::PROXY_ORDER) {
-            "strict" => Order::Strict,
-            _ => Order::Slot,
+            "slot" => Order::Slot,
+            _ => Order::Strict,
         };
+        proxy.splits_commands = config.read(options::PROXY_MULTI_KEY) == "split";
         proxy.splits_transactions = config.read(options::PROXY_TRANSACTIONS) == "split";
         proxy.idle_timeout = config.read(options::TIMEOUT);
         proxy.zone = config.read(options::AVAILABILITY_ZONE);

@@ -11,6 +11,9 @@ use crate::merge::{Merge, merge_info};
 use crate::request::Request;
 use crate::wire::{self, is_word};
 
+const NOT_ATOMIC: &str = "CROSSSLOT A flush of several shards is not atomic. Send it to each \
+    primary with 'shoal call NODE --primaries', or set proxy-multi-key split";
+
 pub(crate) fn plan(
     cx: &mut Context,
     exchange: &mut Exchange,
@@ -44,6 +47,9 @@ pub(crate) fn plan(
             .job
             .push(request.bytes, Target::Slot(slot), Traits::empty());
         return Next::finish(Finish::Broadcast(merge, None));
+    }
+    if merge == Merge::Write && cx.topology.shards().len() > 1 && !cx.config.may_split_commands() {
+        return Next::conclude(exchange, &wire::error(NOT_ATOMIC));
     }
     let traits = match merge {
         _ if merge.is_write() => Traits::empty(),

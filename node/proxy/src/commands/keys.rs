@@ -15,6 +15,8 @@ use crate::request::Request;
 use crate::wire;
 
 const TOO_LARGE: &str = "OOM The parts of the command exceed a third of proxy-maxmemory";
+const NOT_ATOMIC: &str = "CROSSSLOT Keys in request don't hash to the same slot. Use a hash tag, \
+    or set proxy-multi-key split if the command need not be atomic";
 const NOT_SHARED: &str = "ERR This cluster has no shared settings yet, so nothing was changed. Run \
     shoal doctor for the reason";
 /// The longest wait of an edit for the first shared settings of a managed cluster.
@@ -150,7 +152,7 @@ fn plan_split(cx: &Context, exchange: &mut Exchange, request: Request<'_>, targe
         return Next::Later;
     }
     if cx.topology.shards().len() != 1 {
-        return split(cx, exchange, request).unwrap_or_else(|| refuse(exchange, TOO_LARGE));
+        return split(cx, exchange, request).unwrap_or_else(|text| refuse(exchange, text));
     }
     let traits = access_traits(exchange, request);
     exchange.job.push(request.bytes, target, traits);
@@ -172,7 +174,7 @@ pub(crate) fn divide(cx: &mut Context, exchange: &mut Exchange) -> Next {
             return Next::conclude(exchange, &error);
         }
         let next = split(cx, exchange, request);
-        next.unwrap_or_else(|| Next::conclude(exchange, &wire::error(TOO_LARGE)))
+        next.unwrap_or_else(|text| Next::conclude(exchange, &wire::error(text)))
     })
 }
 
@@ -183,15 +185,25 @@ fn arity_error(exchange: &Exchange, request: Request<'_>) -> Option<Vec<u8>> {
     (!fits).then(|| exchange.encode(|out| CommandError::WrongArity { name }.write(out)))
 }
 
-/// Adds a part for each slot. Returns `None` if the parts would be too large.
-fn split(cx: &Context, exchange: &mut Exchange, request: Request<'_>) -> Option<Next> {
-    let layout = Layout::of(request.command)?;
-    let (split, requests) = Split::new(layout, request.args, cx.config.request_max())?;
+/// Adds a part for each slot. Returns the error text if splitting is off, or if the parts would be
+/// too large.
+fn split(
+    cx: &Context,
+    exchange: &mut Exchange,
+    request: Request<'_>,
+) -> Result<Next, &'static str> {
+    let layout = Layout::of(request.command).filter(|_| cx.config.may_split_commands());
+    let parts = Split::new(
+        layout.ok_or(NOT_ATOMIC)?,
+        request.args,
+        cx.config.request_max(),
+    );
+    let (split, requests) = parts.ok_or(TOO_LARGE)?;
     let traits = access_traits(exchange, request);
     for (slot, bytes) in requests {
         exchange.job.push(&bytes, Target::Slot(slot), traits);
     }
-    Some(Next::finish(Finish::Split(split)))
+    Ok(Next::finish(Finish::Split(split)))
 }
 
 /// Handles a change of users or options, which one node of a managed cluster passes on.

@@ -212,7 +212,8 @@ fn full_node_fires_an_alert_unless_it_is_a_cache_and_so_does_a_flush() {
     monitored.expect(&[]);
     writer.stop();
 
-    connect(monitored.proxy()).ok(&["FLUSHALL"]);
+    monitored.cluster.share("proxy-multi-key", "split");
+    connect(monitored.proxy()).wait_for_reply(&["FLUSHALL"], "OK");
     monitored.expect(&["ShoalKeysLost"]);
 }
 

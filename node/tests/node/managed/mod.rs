@@ -23,6 +23,7 @@ mod one_server;
 mod rights;
 
 mod settings;
+mod sharding;
 
 mod standby;
 

@@ -20,7 +20,7 @@ fn switch(node: &Node, value: &str) {
 fn standby_covers_the_proxy_and_new_nodes_and_moves_expired_keys_with_their_slot() {
     let nodes = founded(3, &["cluster-autopilot-replicas 0"]);
     switch(&nodes[0], "yes");
-    let proxy = ProxyProcess::start(&nodes[0].address(), &[]);
+    let proxy = ProxyProcess::start(&nodes[0].address(), &[crate::proxy::SPLIT_ARG]);
     let mut client = connect(proxy.port).long_timeout();
     for write in [
         "SET a 1",

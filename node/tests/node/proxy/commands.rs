@@ -21,7 +21,7 @@ fn commands_on_three_shards_behave_as_the_manual_says() {
     let start = |(index, zone)| {
         let proxy = format!("proxy-port {}", if index == 5 { port } else { 0 });
         let zone = format!("availability-zone {zone}");
-        Node::start(shoal(), &[common, &zone, &proxy])
+        Node::start(shoal(), &[common, super::SPLIT_LINE, &zone, &proxy])
     };
     let zones = ["west", "west", "west", "east", "west", "east"];
     let cluster = Cluster::form(zones.into_iter().enumerate().map(start).collect());
@@ -439,8 +439,10 @@ fn one_shard_with_cross_slot_keys_runs_any_transaction() {
     node.ok(&words("CONFIG SET cluster-allow-cross-slot-keys no"));
     check(
         &mut client,
-        &[("RENAME c a", "-CROSSSLOT"), ("MGET b c", "2 1")],
+        &[("RENAME c a", "-CROSSSLOT"), ("MGET b c", "-CROSSSLOT")],
     );
+    node.ok(&words("CONFIG SET proxy-multi-key split"));
+    client.wait_for_reply(&words("MGET b c"), "2 1");
 }
 
 #[test]

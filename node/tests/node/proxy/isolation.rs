@@ -331,7 +331,7 @@ fn command_for_a_hung_primary_fails_once_that_is_flagged() {
     let cluster = crate::harness::cluster::Cluster::form_with_primaries(nodes.into(), 3);
     let proxy = ProxyProcess::start(
         &cluster.nodes[0].address(),
-        &["--proxy-hold-timeout", "500"],
+        &["--proxy-hold-timeout", "500", super::SPLIT_ARG],
     );
     let mut client = connect(proxy.port).long_timeout();
     wait_long("the proxy to serve", || {

@@ -16,6 +16,7 @@ mod several;
 mod threads;
 mod tools;
 mod unsharded;
+mod users;
 
 use std::fs::File;
 use std::process::Stdio;
@@ -27,6 +28,10 @@ use crate::harness::{Client, Process, free_port, request, shoal, text_of, wait_f
 /// Keys on the first, the second and the third shard of [`Proxied`].
 pub(crate) const KEYS: [&str; 3] = ["b", "c", "a"];
 
+/// The line and the argument with which a proxy accepts commands with keys in several slots.
+pub(crate) const SPLIT_LINE: &str = "proxy-multi-key split";
+pub(crate) const SPLIT_ARG: &str = "--proxy-multi-key=split";
+
 /// Where the proxy runs.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Place {
@@ -35,7 +40,7 @@ pub(crate) enum Place {
     Process,
 }
 
-/// Three shards with one replica each, and a proxy.
+/// Three shards with one replica each, and a proxy that splits commands by slot.
 pub(crate) struct Proxied {
     /// The proxy's port.
     pub(crate) port: u16,
@@ -57,7 +62,10 @@ impl Proxied {
         let port = free_port();
         let line = format!("proxy-port {port}");
         let mut nodes = Vec::from_iter((0..5).map(|_| Node::start(shoal(), lines)));
-        nodes.push(Node::start(shoal(), &[lines, &[&line]].concat()));
+        nodes.push(Node::start(
+            shoal(),
+            &[lines, &[&line, SPLIT_LINE]].concat(),
+        ));
         let (cluster, process) = (Cluster::form(nodes), None);
         Self {
             port,
@@ -69,7 +77,8 @@ impl Proxied {
 
     /// Starts `shoal proxy` with `args` for a cluster of any server.
     pub(crate) fn in_front_of(cluster: Cluster, args: &[&str]) -> Self {
-        let process = ProxyProcess::start(&cluster.nodes[0].address(), args);
+        let args = [args, &[SPLIT_ARG]].concat();
+        let process = ProxyProcess::start(&cluster.nodes[0].address(), &args);
         let (port, process) = (process.port, Some(process));
         Self {
             port,

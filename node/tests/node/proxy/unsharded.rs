@@ -30,7 +30,7 @@ fn proxy_for(nodes: &[Node], set: &str) -> ProxyProcess {
         let field = || node.info_field(&["CLUSTER", "INFO"], "cluster_unsharded_databases");
         wait_long("the setting", || field().unwrap_or_default() == set);
     }
-    ProxyProcess::start(&nodes[0].address(), &[])
+    ProxyProcess::start(&nodes[0].address(), &[super::SPLIT_ARG])
 }
 
 /// Returns the number of keys that each node has in `slot` of database `db`, and in all of `db`.

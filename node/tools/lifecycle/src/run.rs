@@ -142,7 +142,9 @@ impl<'a> Run<'a> {
                         report.check()?;
                     }
                     plan.warnings.extend(report.warnings());
-                    let counted = usage::check(self.io, &cluster, goal, &plan.steps).await?;
+                    let splits = usage::accepts_splitting(&cluster, |_| None);
+                    let counted =
+                        usage::check(self.io, &cluster, goal, &plan.steps, splits).await?;
                     plan.warnings.splice(..0, counted);
                     self.expects_eviction = plan.expects_eviction;
                     self.expects_empty_slots = plan.steps.iter().any(drops_keys);
@@ -267,7 +269,8 @@ impl<'a> Run<'a> {
         steps: &[Step],
     ) -> Result<(), Error> {
         // Applications have kept running while the plan awaited its confirmation.
-        usage::check(self.io, cluster, self.goal, steps).await?;
+        let splits = usage::accepts_splitting(cluster, |_| None);
+        usage::check(self.io, cluster, self.goal, steps, splits).await?;
         // A node may have restarted with its old options since the plan was made.
         if self.refuses_differences() {
             let of_step = |step| fitness::handovers(cluster, self.goal, step);

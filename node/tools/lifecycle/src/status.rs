@@ -23,7 +23,8 @@ pub(crate) const REPLICA_MIGRATION: &str = "cluster-allow-replica-migration";
 /// The options that a survey reads, with one command per line. A server ignores those that it lacks.
 /// It closes the connection instead of replying `NOAUTH` if a command has more than ten words.
 const OPTIONS: [&str; 3] = [
-    "cluster-allow-replica-migration cluster-autopilot cluster-autopilot-shards",
+    "cluster-allow-replica-migration cluster-autopilot cluster-autopilot-shards proxy-multi-key \
+     proxy-transactions",
     "cluster-auth cluster-name min-sync-replicas sentinel-port sync-replication tls-cluster",
     "appendfsync appendonly cluster-allow-cross-slot-keys no-appendfsync-on-rewrite save \
      sync-eligible sync-promote-newest-copy",

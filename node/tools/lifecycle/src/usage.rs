@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use shoal_config::options::Id;
 use shoal_observer::{CountedUse, Info};
 use shoal_slots::DatabaseSet;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Node};
 use crate::error::{Error, refuse};
 use crate::goal::Goal;
 use crate::io::{Io, Request, printable};
@@ -15,14 +16,33 @@ use crate::step::Step;
 const EXAMPLES_MAX: usize = 3;
 /// The kind of use that ends when any database is sharded, because all clients move to the proxy.
 const ANY_DATABASE: &str = "server_commands";
+/// The kind of use that keeps working if the operator accepts that it is no longer atomic.
+const SPLIT_COMMANDS: &str = "split_commands";
+const ACCEPT_SPLITTING: &str =
+    "If those commands need not be atomic, apply 'proxy-multi-key split'";
+
+/// Returns whether the operator has chosen that the proxy splits commands by slot. `planned` returns
+/// the value that an option gets before the conversion, if any.
+pub(crate) fn accepts_splitting(
+    cluster: &Cluster,
+    planned: impl Fn(Id) -> Option<Vec<u8>>,
+) -> bool {
+    let is_split = |id: Id| match planned(id) {
+        Some(value) => value == b"split",
+        None => (cluster.up().filter(|node| !node.is_arbiter()))
+            .all(|node| node.status.option(id.definition().name) == Some("split")),
+    };
+    is_split(Id::PROXY_MULTI_KEY) || is_split(Id::PROXY_TRANSACTIONS)
+}
 
 /// Returns the warnings for the conversions among `steps`. Fails if a node cannot convert the
-/// databases, or if the goal does not accept that counted use breaks.
+/// databases, or if counted use would break, and the goal does not accept that.
 pub(crate) async fn check(
     io: &Io,
     cluster: &Cluster,
     goal: &Goal,
     steps: &[Step],
+    accepts_splitting: bool,
 ) -> Result<Vec<String>, Error> {
     if let Goal::Shard { databases, .. } | Goal::Unshard(databases) = goal {
         check_exists(io, cluster, databases.iter().last().unwrap_or(0)).await?;
@@ -32,13 +52,9 @@ pub(crate) async fn check(
         match step {
             Step::Shard(databases) => {
                 let usage = Usage::collect(io, cluster, databases).await?;
-                warnings.extend(usage.describe());
-                if !usage.counts.is_empty() && !matches!(goal, Goal::Shard { force: true, .. }) {
-                    refuse!(
-                        "{}\nChange the applications and run CONFIG RESETSTAT on all nodes, or run \
-                         shoal shard with --force",
-                        warnings.join("\n")
-                    );
+                warnings.extend(usage.describe(accepts_splitting));
+                if !matches!(goal, Goal::Shard { force: true, .. }) {
+                    usage.check(cluster, accepts_splitting, &warnings)?;
                 }
             }
             // The nodes would refuse an earlier release too, but only after the plan's first step.
@@ -98,7 +114,42 @@ impl Usage {
         Ok(usage)
     }
 
-    fn describe(&self) -> Vec<String> {
+    /// Fails with `warnings` if counted use would break, or if the counts are incomplete.
+    fn check(
+        &self,
+        cluster: &Cluster,
+        accepts_splitting: bool,
+        warnings: &[String],
+    ) -> Result<(), Error> {
+        let mut kinds = BTreeSet::from_iter(self.counts.keys().map(|(_, kind)| kind.as_str()));
+        let needs_splitting = kinds.remove(SPLIT_COMMANDS) && !accepts_splitting;
+        if needs_splitting || !kinds.is_empty() {
+            let mut lines = warnings.to_vec();
+            lines.push(
+                "Change the applications and run CONFIG RESETSTAT on all nodes, or run shoal shard \
+                 with --force"
+                    .into(),
+            );
+            lines.extend(needs_splitting.then(|| ACCEPT_SPLITTING.into()));
+            refuse!("{}", lines.join("\n"));
+        }
+        let always_splits = |node: &&Node| {
+            let has = |id: Id| node.status.option(id.definition().name).is_some();
+            has(Id::PROXY_TRANSACTIONS) && !has(Id::PROXY_MULTI_KEY)
+        };
+        if let Some(node) = cluster.up().find(always_splits)
+            && !accepts_splitting
+        {
+            refuse!(
+                "{} runs an earlier release, whose proxy splits commands such as MSET without \
+                 counting them. Upgrade it",
+                node.name()
+            );
+        }
+        Ok(())
+    }
+
+    fn describe(&self, accepts_splitting: bool) -> Vec<String> {
         let mut lines = Vec::new();
         for ((db, kind), counts) in &self.counts {
             let total = counts
@@ -112,9 +163,15 @@ impl Usage {
                 ANY_DATABASE => "any database".into(),
                 _ => format!("database {db}"),
             };
+            let effect = match kind.as_str() {
+                SPLIT_COMMANDS if accepts_splitting => {
+                    "makes commands with keys in several slots non-atomic".into()
+                }
+                SPLIT_COMMANDS => "breaks commands with keys in several slots".into(),
+                kind => format!("breaks {}", kind.replace('_', " ")),
+            };
             lines.push(format!(
-                "Sharding {sharded} breaks {} ({total} counted, the last {} ago), such as: {}",
-                kind.replace('_', " "),
+                "Sharding {sharded} {effect} ({total} counted, the last {} ago), such as: {}",
                 period(idle),
                 Vec::from_iter(examples.into_iter().take(EXAMPLES_MAX)).join("; ")
             ));

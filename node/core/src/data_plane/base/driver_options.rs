@@ -11,12 +11,13 @@ use crate::messages::Ticket;
 
 /// The options that concern the driver only if it runs a proxy. Their [`Concern`] is the one that
 /// costs other drivers the least.
-const PROXY_OPTIONS: [Id; 9] = [
+const PROXY_OPTIONS: [Id; 10] = [
     Id::AVAILABILITY_ZONE,
     Id::CLIENT_QUERY_BUFFER_LIMIT,
     Id::PROTECTED_MODE,
     Id::PROXY_HOLD_TIMEOUT,
     Id::PROXY_MAXMEMORY,
+    Id::PROXY_MULTI_KEY,
     Id::PROXY_ORDER,
     Id::PROXY_TRANSACTIONS,
     Id::TCP_KEEPALIVE,

@@ -412,6 +412,7 @@ pub(super) fn check_and_run(
     if slot.is_some() && only_key(spec).is_none() && attempt.again.is_none() {
         sharding::note_command(plane, caller, plane.clients.db_of(client), spec, args);
     }
+    sharding::note_flush(plane, client, spec);
     if is_one_server && slot.is_none() {
         sharding::note_target(plane, client, spec, args);
     }

@@ -1,6 +1,6 @@
 //! Detects the commands and transactions that work only because their database is unsharded.
 
-use shoal_keyspace::command::{Attributes, CommandSpec, FindKeys, attributes};
+use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, FindKeys, attributes};
 use shoal_resp::Args;
 use shoal_slots::Slot;
 
@@ -37,15 +37,34 @@ fn check_command(
     spec: &'static CommandSpec,
     args: Args<'_>,
 ) {
-    if caller.intersects(UNCOUNTED)
-        || attributes(spec).intersects(RUNS_SCRIPT)
-        || (caller.intersects(Flags::SEES_ONE_SERVER) && is_split_by_proxy(spec))
+    if caller.intersects(UNCOUNTED) || attributes(spec).intersects(RUNS_SCRIPT) {
+        return;
+    }
+    let kind = match caller.intersects(Flags::SEES_ONE_SERVER) && is_split_by_proxy(spec) {
+        true => Use::SplitCommand,
+        false => Use::Command,
+    };
+    if let Some(keys) = in_two_slots(keys_of(spec, args)).or_else(|| foreign_pattern(spec, args)) {
+        let (stats, now) = (&mut plane.telemetry.sharding, plane.outbox.now.instant);
+        stats.count(now, (db, kind), spec.name, &keys);
+    }
+}
+
+/// Counts a `FLUSHDB` on `proxy-port`, which would no longer be atomic if its database were sharded.
+#[inline]
+pub(super) fn note_flush(plane: &mut DataPlane, client: ClientId, spec: &'static CommandSpec) {
+    if !attributes(spec).contains(Attributes::COVERS_DATABASE)
+        || !spec.flags.contains(CommandFlags::WRITE)
     {
         return;
     }
-    if let Some(keys) = in_two_slots(keys_of(spec, args)).or_else(|| foreign_pattern(spec, args)) {
+    let (caller, db) = (plane.clients.flags_of(client), plane.clients.db_of(client));
+    if caller.intersects(Flags::SEES_ONE_SERVER)
+        && !caller.intersects(UNCOUNTED)
+        && plane.keyspace.unsharded_databases().contains(db)
+    {
         let (stats, now) = (&mut plane.telemetry.sharding, plane.outbox.now.instant);
-        stats.count(now, (db, Use::Command), spec.name, &keys);
+        stats.count(now, (db, Use::SplitCommand), spec.name, &[]);
     }
 }
 
@@ -147,7 +166,7 @@ fn in_two_slots<'a>(mut keys: impl Iterator<Item = &'a [u8]>) -> Option<[&'a [u8
     Some([first, other])
 }
 
-/// Returns whether the proxy sends one part of the command to each slot, as it does for `MGET`.
+/// Returns whether the proxy can send one part of the command to each slot, as it does for `MGET`.
 fn is_split_by_proxy(spec: &CommandSpec) -> bool {
     matches!(spec.key_specs, [rule] if matches!(rule.find, FindKeys::Range { .. }))
         && spec.tips.contains(&"request_policy:multi_shard")

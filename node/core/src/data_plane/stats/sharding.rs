@@ -16,6 +16,8 @@ const KEY_LEN_MAX: usize = 64;
 pub(crate) enum Use {
     /// A command in an unsharded database whose keys' names have several slots.
     Command,
+    /// The same for a command on `proxy-port` that `proxy-multi-key split` would run in parts.
+    SplitCommand,
     /// The same for a transaction.
     Transaction,
     /// The same for a script.
@@ -32,6 +34,7 @@ impl Use {
     const fn name(self) -> &'static str {
         match self {
             Self::Command => "commands",
+            Self::SplitCommand => "split_commands",
             Self::Transaction => "transactions",
             Self::Script => "scripts",
             Self::ColocatedScript => "colocated_scripts",

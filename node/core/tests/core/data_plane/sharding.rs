@@ -51,7 +51,11 @@ fn commands_and_transactions_count_only_if_sharding_would_break_them() {
         ),
         (
             "CLIENT PROXY PRIVATE; MSET a 1 b 2; MGET a b; TOUCH a b; DEL a b",
-            "",
+            "db0_split_commands=4",
+        ),
+        (
+            "FLUSHDB; CLIENT PROXY PRIVATE; DEL {a}1 {a}2; SELECT 1; FLUSHDB",
+            "db1_split_commands=1",
         ),
         (
             "CLIENT PROXY PRIVATE; MSETNX x 1 y 2; MSETEX 2 x 1 y 2",

@@ -156,7 +156,8 @@ fn send(client: &Client, command: &str) {
 
 impl Endpoint {
     fn start(run: &mut Run, shard: &Shard) -> Result<Self, SimError> {
-        let config = Config::new(Address::new(shard.primary.to_string(), CLIENT_PORT));
+        let mut config = Config::new(Address::new(shard.primary.to_string(), CLIENT_PORT));
+        config.splits_commands = true;
         let mut proxy = Self(ProxyHost::new(&mut run.cluster.world, config, false));
         proxy.advance(run, SHORT_STALL).map(|()| proxy)
     }

@@ -41,6 +41,7 @@ pub(super) struct Endpoint {
 impl Endpoint {
     fn start(family: Family, is_of_7_0: bool) -> Self {
         let mut conf = format!("cluster-databases 16\nset-max-intset-entries {LISTPACK_ENTRIES}\n");
+        conf += "proxy-multi-key split\n";
         for kind in ["hash", "set", "zset"] {
             conf += &format!("{kind}-max-listpack-entries {LISTPACK_ENTRIES}\n");
             conf += &format!("{kind}-max-listpack-value {LISTPACK_VALUE}\n");

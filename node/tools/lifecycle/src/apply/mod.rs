@@ -247,8 +247,9 @@ impl Run<'_> {
         for edit in &layout.second {
             if let Edit::Convert(goal, step) = edit {
                 planner::check_members(cluster)?;
-                warnings
-                    .extend(usage::check(io, cluster, goal, core::slice::from_ref(step)).await?);
+                let splits = usage::accepts_splitting(cluster, |id| target.file.stated_value(id));
+                let steps = core::slice::from_ref(step);
+                warnings.extend(usage::check(io, cluster, goal, steps, splits).await?);
             }
         }
         warnings.extend(options.warnings.into_iter().chain(layout.warnings));

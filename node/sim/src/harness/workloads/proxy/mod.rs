@@ -160,6 +160,7 @@ impl Proxied {
             config.topology_login = secret.map(|secret| NodeLogin::new(secret.as_bytes()));
         }
         config.order = draw.pick(&[Order::Slot, Order::Slot, Order::Strict]);
+        config.splits_commands = true;
         config.splits_transactions = self.history.rules.splits;
         config.idle_timeout = draw.one_in(3).then_some(Duration::from_secs(1));
         if self.history.rules.has_outages && draw.one_in(3) {

@@ -224,12 +224,40 @@ impl Mirror {
         let Some(shard) = shard.filter(|it| !it.followed().is_full()) else {
             for db in self.databases(db).await? {
                 for primary in self.target.writer.primaries() {
-                    self.call(&primary, db, &[b"FLUSHDB", b"ASYNC"]).await?;
+                    self.flush_server(&primary, db).await?;
                 }
             }
             return Ok(());
         };
         self.delete(db, shard, |_, _| true).await
+    }
+
+    /// Empties a database of one server. A proxy may refuse to flush several shards at once, and
+    /// then gets a deletion for each key.
+    async fn flush_server(&mut self, server: &Address, db: u32) -> Result<(), Stop> {
+        let target = self.target_of(db)?;
+        let flush: &[&[u8]] = &[b"FLUSHDB", b"ASYNC"];
+        let reply = self
+            .target
+            .run(async |writer| writer.call(server, target, flush).await)
+            .await?;
+        if !(reply.as_error()).is_some_and(|error| error.starts_with(b"CROSSSLOT")) {
+            return check(&reply, "FLUSHDB");
+        }
+        let mut cursor = Bytes::from_static(b"0");
+        loop {
+            self.import_mode.keep_alive(&mut self.target).await?;
+            let args: [&[u8]; 4] = [b"SCAN", &cursor, b"COUNT", b"2000"];
+            let reply = parse_scan_reply(self.call(server, db, &args).await?);
+            let (next, keys) = reply.ok_or_else(|| lost("unexpected reply to SCAN"))?;
+            let unlink = |key: &Bytes| Command::new(target, key, &[&b"UNLINK"[..], key]);
+            self.query(&Vec::from_iter(keys.iter().map(unlink)), "UNLINK")
+                .await?;
+            if next == "0" {
+                return Ok(());
+            }
+            cursor = next;
+        }
     }
 
     /// Like [`Self::flush`], for the keys that `select` accepts.
