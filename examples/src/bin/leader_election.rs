@@ -7,7 +7,8 @@
 //! cargo run -p shoal-examples --bin leader_election -- c.state 127.0.0.1:7103 $members
 //! ```
 //!
-//! Then kill or suspend the leader, or restart a process without its state file.
+//! Then kill or suspend the leader, or restart a process without its state file. On several
+//! machines, give all processes the same random `GROUP_SECRET` in their environment.
 #![allow(clippy::print_stdout, reason = "a program that prints")]
 
 use std::time::Duration;
@@ -21,7 +22,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         return Err("arguments: STATE_FILE ADDRESS ADDRESS,ADDRESS,...".into());
     };
     let members: Result<Vec<_>, _> = members.split(',').map(str::parse).collect();
-    let config = Config::new(address.parse()?, members?);
+    let mut config = Config::new(address.parse()?, members?);
+    config.secret = std::env::var("GROUP_SECRET").ok().map(String::into_bytes);
     let group = TcpGroup::bind(config, state_file).await;
     let mut group = group.map_err(|error| error.to_string())?;
 

@@ -26,9 +26,12 @@ pub struct Config {
     pub timeout: Duration,
     /// The name of the group, which must not be empty. A process with another name cannot join.
     pub name: String,
-    /// A shared secret that authenticates every packet, or `None` to trust the network. Packets are
-    /// not encrypted.
+    /// A shared secret that authenticates every packet. It is required unless all members have
+    /// loopback addresses. Packets are not encrypted.
     pub secret: Option<Vec<u8>>,
+    /// Whether the group may run on any addresses without a secret, so that anyone who reaches its
+    /// ports can join or disrupt it. `false` by default.
+    pub trusts_network: bool,
 }
 
 impl Config {
@@ -41,6 +44,20 @@ impl Config {
             timeout: Duration::from_secs(2),
             name: "group".into(),
             secret: None,
+            trusts_network: false,
+        }
+    }
+
+    /// Checks that this process may accept connections at `address`. [`Group::new`](crate::Group::new)
+    /// checks the members, and a driver calls this for a listener at any other address.
+    ///
+    /// # Errors
+    /// Returns [`StartError::MissingSecret`] if other machines could join through that address.
+    pub fn check_exposure(&self, address: SocketAddr) -> Result<(), StartError> {
+        let is_local = address.ip().to_canonical().is_loopback();
+        match is_local || self.secret.is_some() || self.trusts_network {
+            true => Ok(()),
+            false => Err(StartError::MissingSecret(address)),
         }
     }
 
@@ -69,7 +86,7 @@ impl Config {
         } else if self.secret.as_ref().is_some_and(Vec::is_empty) {
             Err(StartError::EmptySecret)
         } else {
-            Ok(())
+            (self.members.iter()).try_for_each(|member| self.check_exposure(*member))
         }
     }
 }
@@ -82,6 +99,7 @@ impl fmt::Debug for Config {
             .field("timeout", &self.timeout)
             .field("name", &self.name)
             .field("has_secret", &self.secret.is_some())
+            .field("trusts_network", &self.trusts_network)
             .finish()
     }
 }

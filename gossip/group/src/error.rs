@@ -27,8 +27,11 @@ pub enum StartError {
     #[error("the name of the group is empty; choose a name")]
     EmptyName,
     /// The secret is empty.
-    #[error("the secret of the group is empty; set a random secret, or none")]
+    #[error("the secret of the group is empty; set a random secret")]
     EmptySecret,
+    /// The group has no secret, although this is not a loopback address.
+    #[error("anyone who reaches {0} could join the group; set Config::secret in all processes")]
+    MissingSecret(SocketAddr),
     /// The saved state cannot be read, for the given reason.
     #[error("the saved state is damaged ({0}); delete it to join as a new process")]
     DamagedState(String),

@@ -65,13 +65,16 @@ impl TcpGroup {
     /// for example one on `0.0.0.0`, or behind a forwarded port.
     ///
     /// # Errors
-    /// Returns the errors of [`Self::bind`], except [`Error::Listen`] and
-    /// [`Error::UnspecifiedAddress`].
+    /// Returns the errors of [`Self::bind`], except [`Error::UnspecifiedAddress`]. A listener outside
+    /// loopback needs [`Config::secret`], whatever the addresses of the members are.
     pub async fn with_listener(
         config: Config,
         state_file: impl AsRef<Path>,
         listener: TcpListener,
     ) -> Result<Self, Error> {
+        let address = config.address;
+        let local = listener.local_addr();
+        config.check_exposure(local.map_err(|cause| Error::Listen { address, cause })?)?;
         let path = state_file.as_ref();
         let owned_path = path.to_owned();
         let opened = task::spawn_blocking(move || {

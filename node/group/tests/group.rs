@@ -155,6 +155,17 @@ async fn state_file_behind_a_link_is_saved_and_locked_in_its_target() {
 }
 
 #[tokio::test]
+async fn listener_on_all_interfaces_needs_a_secret() {
+    let directory = tempdir().unwrap();
+    let listener = TcpListener::bind("0.0.0.0:0").await.unwrap();
+    let result = start_alone(&directory.path().join("state"), listener).await;
+    assert!(matches!(
+        result,
+        Err(Error::Start(StartError::MissingSecret(_)))
+    ));
+}
+
+#[tokio::test]
 async fn address_in_use_is_refused() {
     let (directory, taken) = (tempdir().unwrap(), listener().await);
     let address = taken.local_addr().unwrap();

@@ -9,7 +9,12 @@ use shoal_group::{Bytes, Config, Group, Now, Output, StartError};
 use crate::world::{Clocks, World, address};
 
 fn config() -> Config {
-    Config::new(address(0), (0..3).map(address))
+    with_secret(Config::new(address(0), (0..3).map(address)))
+}
+
+fn with_secret(mut config: Config) -> Config {
+    config.secret = Some("secret".into());
+    config
 }
 
 fn start(config: Config, saved: Option<&[u8]>) -> Result<Group, StartError> {
@@ -56,6 +61,19 @@ fn invalid_configuration_is_refused_with_its_reason() {
 }
 
 #[test]
+fn group_without_a_secret_starts_only_on_loopback() {
+    let local = ["127.0.0.1:1", "[::1]:1", "[::ffff:127.0.0.2]:1"];
+    let local = local.map(|text| text.parse::<SocketAddr>().unwrap());
+    let mut config = Config::new(local[0], local);
+    assert!(start(config.clone(), None).is_ok());
+    config.members.push(address(1));
+    let error = start(config.clone(), None).unwrap_err();
+    assert_eq!(error, StartError::MissingSecret(address(1)));
+    config.trusts_network = true;
+    assert!(start(config, None).is_ok());
+}
+
+#[test]
 fn truncated_state_is_refused() {
     let state = saved_state();
     assert!(start(config(), Some(&state)).is_ok());
@@ -83,7 +101,7 @@ fn state_of_another_process_is_refused() {
 #[test]
 fn first_save_of_an_ipv6_process_restores_its_id() {
     let address = "[2001:db8::1]:65535".parse().unwrap();
-    let config = Config::new(address, [address]);
+    let config = with_secret(Config::new(address, [address]));
     let mut group = start(config.clone(), None).unwrap();
     let saved = match &outputs(&mut group)[..] {
         [Output::Save(state)] => Some(state.clone()),
@@ -96,7 +114,7 @@ fn first_save_of_an_ipv6_process_restores_its_id() {
 #[test]
 fn repeated_seed_gives_another_id_at_another_time_or_address() {
     let id = |host, unix_micros| {
-        let config = Config::new(address(host), (0..3).map(address));
+        let config = with_secret(Config::new(address(host), (0..3).map(address)));
         let now = Now {
             unix_micros,
             ..Now::default()

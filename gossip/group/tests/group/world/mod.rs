@@ -82,6 +82,7 @@ impl World {
     pub(crate) fn add_host(&mut self, members: impl IntoIterator<Item = usize>) {
         let mut config = Config::new(address(self.hosts.len()), members.into_iter().map(address));
         config.timeout = TIMEOUT;
+        config.trusts_network = true;
         self.hosts.push(Host {
             config,
             disk: None,
