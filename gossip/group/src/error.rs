@@ -38,4 +38,9 @@ pub enum StartError {
     /// The state was saved by the process at this other address.
     #[error("the saved state belongs to the process at {0}; give each process its own state")]
     ForeignState(SocketAddr),
+    /// The state was saved under another [name](crate::Config::name).
+    #[error(
+        "the saved state belongs to a group of another name; restore that name, or delete the state"
+    )]
+    OtherGroup,
 }

@@ -5,7 +5,6 @@ use alloc::string::{String, ToString};
 use core::net::SocketAddr;
 
 use shoal_coordinator::{Coordinator, Input, Output as BusOutput, VoterEvent};
-use shoal_gossip::wire::Dialect;
 use shoal_gossip::{LinkChange, LinkId};
 use shoal_slots::{Instant, Now};
 
@@ -52,7 +51,7 @@ impl Group {
     ///
     /// # Errors
     /// Returns an error if the configuration is invalid, or if `saved` is damaged or belongs to
-    /// another process.
+    /// another process or group.
     pub fn new(
         config: Config,
         saved: Option<&[u8]>,
@@ -143,7 +142,7 @@ impl Group {
     #[must_use]
     pub fn poll_output(&mut self) -> Option<Output> {
         if core::mem::take(&mut self.must_save) {
-            let text = self.coordinator.text_to_save(Dialect::default());
+            let text = start::state(&self.config, &mut self.coordinator);
             return Some(Output::Save(text.into()));
         }
         let action = self.actions.pop_front();

@@ -1,12 +1,13 @@
 //! Creates the coordinator of a process from its configuration and its saved state.
 
-use alloc::string::ToString;
+use alloc::format;
+use alloc::string::{String, ToString};
 use core::fmt::Display;
 use core::net::SocketAddr;
 
 use shoal_coordinator::{Coordinator, Options, Timing};
 use shoal_gossip::nodes_conf::NodesConf;
-use shoal_gossip::wire::ClusterTag;
+use shoal_gossip::wire::{ClusterTag, Dialect};
 use shoal_gossip::{ClusterAuth, Gossip};
 use shoal_slots::Now;
 
@@ -16,6 +17,8 @@ use crate::error::StartError;
 /// The maximum number of known processes, including those that are joining or have been replaced.
 const MAX_NODES: usize = 64;
 const MAX_INBOUND_LINKS: usize = 128;
+/// The variable in the last line of a state that has the hash of the group's name.
+const NAME_VARIABLE: &str = "groupName";
 
 pub(crate) fn coordinator(
     config: &Config,
@@ -30,6 +33,7 @@ pub(crate) fn coordinator(
         Some(text) => {
             let nodes = NodesConf::parse(text).map_err(damaged)?;
             check_owner(&nodes, config.address)?;
+            check_name(text, &config.name)?;
             Gossip::restore(bus_config(config), nodes, seed, now).map_err(damaged)?
         }
     };
@@ -39,6 +43,13 @@ pub(crate) fn coordinator(
     let mut coordinator = Coordinator::new(gossip, options, seed, now);
     coordinator.support_voters(text, !seed).map_err(damaged)?;
     Ok(coordinator)
+}
+
+/// Returns the state to save, from which [`coordinator`] restores the process.
+pub(crate) fn state(config: &Config, coordinator: &mut Coordinator) -> String {
+    let text = coordinator.text_to_save(Dialect::default());
+    let name = hash_of_name(&config.name);
+    format!("{} {NAME_VARIABLE} {name}\n", text.trim_end())
 }
 
 fn bus_config(config: &Config) -> shoal_gossip::Config {
@@ -65,9 +76,17 @@ fn bus_config(config: &Config) -> shoal_gossip::Config {
 /// Mixes the address and the time into `seed`. With a repeated seed, a process that has lost its
 /// state would regain its ID, and count as a voter that it no longer is.
 fn unique_seed(seed: u64, address: SocketAddr, now: Now) -> u64 {
-    const FNV_PRIME: u64 = 0x0100_0000_01b3;
     let address = address.to_string();
-    let bytes = address.bytes().chain(now.unix_micros.to_le_bytes());
+    fnv(seed, address.bytes().chain(now.unix_micros.to_le_bytes()))
+}
+
+fn hash_of_name(name: &str) -> String {
+    const FNV_OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
+    format!("{:016x}", fnv(FNV_OFFSET_BASIS, name.bytes()))
+}
+
+fn fnv(seed: u64, bytes: impl Iterator<Item = u8>) -> u64 {
+    const FNV_PRIME: u64 = 0x0100_0000_01b3;
     bytes.fold(seed, |hash, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(FNV_PRIME)
     })
@@ -81,6 +100,16 @@ fn check_owner(nodes: &NodesConf, address: SocketAddr) -> Result<(), StartError>
         Ok(())
     } else {
         Err(StartError::ForeignState(owner))
+    }
+}
+
+/// Refuses the state of another group, whose members would admit this process by its ID alone. The
+/// state of an earlier release has no name.
+fn check_name(state: &str, name: &str) -> Result<(), StartError> {
+    let words = state.lines().next_back().unwrap_or_default().split(' ');
+    match words.skip_while(|word| *word != NAME_VARIABLE).nth(1) {
+        Some(stored) if stored != hash_of_name(name) => Err(StartError::OtherGroup),
+        _ => Ok(()),
     }
 }
 

@@ -99,6 +99,23 @@ fn state_of_another_process_is_refused() {
 }
 
 #[test]
+fn state_of_a_group_with_another_name_is_refused() {
+    let mut other = config();
+    other.name = "other".into();
+    let error = start(other, Some(&saved_state())).unwrap_err();
+    assert_eq!(error, StartError::OtherGroup);
+}
+
+#[test]
+fn state_of_an_earlier_release_without_a_name_is_restored() {
+    let state = saved_state();
+    let text = str::from_utf8(&state).unwrap();
+    let earlier = format!("{}\n", text.split_once(" groupName ").unwrap().0);
+    let myself = |state| start(config(), Some(state)).unwrap().myself();
+    assert_eq!(myself(earlier.as_bytes()), myself(&state));
+}
+
+#[test]
 fn first_save_of_an_ipv6_process_restores_its_id() {
     let address = "[2001:db8::1]:65535".parse().unwrap();
     let config = with_secret(Config::new(address, [address]));
