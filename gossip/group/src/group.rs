@@ -43,6 +43,8 @@ pub struct Group {
     must_save: bool,
     actions: VecDeque<Output>,
     events: VecDeque<Event>,
+    /// The token with which the driver leads, according to the events that it has received.
+    reported_token: Option<u64>,
 }
 
 impl Group {
@@ -71,6 +73,7 @@ impl Group {
             must_save: false,
             actions: VecDeque::new(),
             events: VecDeque::new(),
+            reported_token: None,
         };
         group.collect();
         Ok(group)
@@ -145,8 +148,29 @@ impl Group {
             let text = start::state(&self.config, &mut self.coordinator);
             return Some(Output::Save(text.into()));
         }
-        let action = self.actions.pop_front();
-        action.or_else(|| self.events.pop_front().map(Output::Event))
+        if let Some(action) = self.actions.pop_front() {
+            return Some(action);
+        }
+        let event = self.events.pop_front()?;
+        match event {
+            Event::Elected(token) => self.reported_token = Some(token),
+            Event::LeadershipLost(_) => self.reported_token = None,
+            _ => {}
+        }
+        Some(Output::Event(event))
+    }
+
+    /// Handles an [`Output::Save`] that has been running for [`Config::timeout`]. The process sends
+    /// nothing meanwhile, so the others replace it if it leads.
+    ///
+    /// Returns [`Event::LeadershipLost`] in that case, which the driver must deliver without waiting
+    /// for the save. [`Self::poll_output`] does not repeat the event.
+    #[must_use]
+    pub fn handle_slow_save(&mut self) -> Option<Event> {
+        self.leadership.resign(&mut self.events);
+        let loss = Event::LeadershipLost(self.reported_token.take()?);
+        self.events.retain(|event| *event != loss);
+        Some(loss)
     }
 
     /// Returns the time at which to call [`Self::handle_timeout`].

@@ -38,6 +38,10 @@ pub struct TcpGroup {
     file: Arc<StateFile>,
     /// The save in progress. It is kept here, so that it outlasts a canceled call.
     save: Option<JoinHandle<io::Result<()>>>,
+    /// The time at which that save counts as slow, until it has been reported as such.
+    save_deadline: Option<Instant>,
+    /// [`Config::timeout`]
+    timeout: Duration,
     is_stopped: bool,
 }
 
@@ -88,6 +92,7 @@ impl TcpGroup {
         let now = Now::from_system(Duration::ZERO, SystemTime::now());
         let (reports, inbox) = mpsc::channel(MAX_REPORTS);
         Ok(Self {
+            timeout: config.timeout,
             group: Group::new(config, saved.as_deref(), seed, now)?,
             started_at: Instant::now(),
             listener,
@@ -97,6 +102,7 @@ impl TcpGroup {
             inbox,
             file: Arc::new(file),
             save: None,
+            save_deadline: None,
             is_stopped: false,
         })
     }
@@ -104,14 +110,22 @@ impl TcpGroup {
     /// Runs the member until it has an event. This method is cancel safe.
     ///
     /// Call it again promptly. A member that is not run for [`Config::timeout`] counts as down, and
-    /// loses its leadership. The same holds while a save is blocked by the disk, and
-    /// [`Event::LeadershipLost`] then arrives only after the save.
+    /// loses its leadership. So does one whose disk blocks a save for that long.
     ///
     /// # Errors
     /// Returns [`Error::StateFile`] if the state cannot be saved, and then [`Error::Stopped`] from
     /// every later call. A leader must treat an error like [`Event::LeadershipLost`].
     pub async fn next_event(&mut self) -> Result<Event, Error> {
         loop {
+            if let Some(deadline) = self.save_deadline {
+                let outcome = time::timeout_at(deadline, self.finish_save()).await;
+                self.save_deadline = None;
+                if let Ok(result) = outcome {
+                    result?;
+                } else if let Some(event) = self.group.handle_slow_save() {
+                    return Ok(event);
+                }
+            }
             self.finish_save().await?;
             match self.group.poll_output() {
                 None => self.handle_input().await,
@@ -119,6 +133,7 @@ impl TcpGroup {
                 Some(Output::Save(state)) => {
                     let file = Arc::clone(&self.file);
                     self.save = Some(task::spawn_blocking(move || file.write(&state)));
+                    self.save_deadline = Some(Instant::now() + self.timeout);
                 }
                 Some(Output::Connect { link, address }) => {
                     self.open(link, TcpStream::connect(address));

@@ -118,6 +118,50 @@ async fn failed_save_stops_the_member_for_good() {
     assert!(matches!(group.next_event().await, Err(Error::Stopped)));
 }
 
+#[cfg(unix)]
+#[tokio::test]
+async fn leader_whose_save_hangs_reports_its_loss() {
+    let directory = tempdir().unwrap();
+    let listeners = [listener().await, listener().await, listener().await];
+    let addresses = listeners.each_ref().map(|open| open.local_addr().unwrap());
+    let (sender, mut leaders) = mpsc::channel(3);
+    for (address, listener) in addresses.into_iter().zip(listeners) {
+        let mut config = Config::new(address, addresses);
+        config.timeout = Duration::from_millis(500);
+        let path = directory.path().join(address.port().to_string());
+        let group = TcpGroup::with_listener(config, &path, listener).await;
+        let (mut group, sender) = (group.unwrap(), sender.clone());
+        tokio::spawn(async move {
+            sender
+                .send((next_token(&mut group).await, group, path))
+                .await
+        });
+    }
+    let (token, mut leader, path) = leaders.recv().await.unwrap();
+    // Opening a pipe blocks until it has a reader.
+    let pipe = path.with_added_extension("tmp");
+    let created = std::process::Command::new("mkfifo").arg(&pipe).status();
+    assert!(created.unwrap().success());
+    // The leader saves its state when it meets a new process.
+    let stranger = listener().await;
+    let address = stranger.local_addr().unwrap();
+    let config = Config::new(address, [address, leader.myself().address]);
+    let stranger = TcpGroup::with_listener(config, directory.path().join("new"), stranger).await;
+    let mut stranger = stranger.unwrap();
+    tokio::spawn(async move { while stranger.next_event().await.is_ok() {} });
+
+    let loss =
+        async { while leader.next_event().await.unwrap() != Event::LeadershipLost(token) {} };
+    let result = time::timeout(PATIENCE, loss).await;
+    // The runtime waits for the blocked save when it shuts down.
+    let _reader = fs::File::options()
+        .read(true)
+        .write(true)
+        .open(pipe)
+        .unwrap();
+    result.unwrap();
+}
+
 #[tokio::test]
 async fn unusable_state_file_is_refused() {
     let directory = tempdir().unwrap();
