@@ -116,7 +116,7 @@ pub enum Change {
         shard: ShardId,
         /// The slots.
         slots: Box<SlotSet>,
-        /// The sync set.
+        /// The sync set, which must include the new owner unless it is empty.
         members: BTreeMap<NodeId, Incarnation>,
     },
 }
@@ -339,6 +339,11 @@ impl Record {
             }
             Change::PromoteUnclean { from, to, .. } => {
                 self.sync_entry(from).is_some() && may_replace(from, to)
+            }
+            Change::CreateShard { to, members, .. }
+                if !members.is_empty() && !members.contains_key(to) =>
+            {
+                false
             }
             Change::CreateShard {
                 from, to, slots, ..

@@ -262,6 +262,7 @@ impl Proposal {
             CreateShard => {
                 model.has_sync_sets()
                     && is_new
+                    && (self.members.is_empty() || self.members.contains_key(&to))
                     && if self.source.is_some() {
                         are_owned
                     } else {

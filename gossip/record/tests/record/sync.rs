@@ -221,6 +221,20 @@ fn new_shard_starts_with_its_set_and_needs_available_slots() {
 }
 
 #[test]
+fn new_shard_whose_set_lacks_its_primary_is_refused() {
+    let with_members = |nodes| Change::CreateShard {
+        from: Some(id(A)),
+        to: id(C),
+        shard: shard_id(C),
+        slots: slots(0..10),
+        members: members(nodes),
+    };
+    let mut network = Network::with_sync_set();
+    assert!(!network.applies(with_members(&[D])));
+    assert!(network.applies(with_members(&[])));
+}
+
+#[test]
 fn delayed_new_shard_does_not_apply_after_its_target_is_touched() {
     let mut network = Network::with_sync_set();
     network.down = vec![A];
