@@ -58,7 +58,7 @@ struct Candidate {
 impl Candidate {
     /// Returns whether the node may have the newest copy without being able to show it.
     const fn is_unranked(&self) -> bool {
-        self.copy.is_loading || self.was_member && self.copy.version.is_none() && self.copy.keys > 0
+        self.copy.is_loading || self.copy.version.is_none() && self.copy.keys > 0
     }
 
     fn describe(&self, cluster: &ClusterView) -> String {

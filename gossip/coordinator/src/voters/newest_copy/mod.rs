@@ -74,10 +74,14 @@ impl NewestCopy {
             return None;
         };
         let me = gossip.my_id();
+        // A replica that has yet to finish its first resync has none of this shard's data.
+        let is_newcomer =
+            !shard.members.contains_key(&me) && (local.is_empty || gossip.has_foreign_data());
         let own = Report {
             vacancy: shard.epoch,
             data: match local.version {
                 _ if sync.is_member(gossip) => Data::Unranked,
+                None if is_newcomer => Data::Empty,
                 _ if local.incarnation.is_none() => Data::Unranked,
                 Some((epoch, offset)) => Data::At(epoch, offset),
                 None if local.is_empty => Data::Empty,

@@ -80,7 +80,7 @@ pub(super) fn choose(
         return None;
     }
     // A replica that has survived outside the set can be ahead of every member's files.
-    if !running.iter().all(|node| reports.contains_key(node)) {
+    if !running.iter().all(is_ranked) {
         return None;
     }
     let ranks = reports
@@ -133,11 +133,12 @@ mod tests {
     }
 
     #[test]
-    fn choice_needs_a_rank_from_members_and_a_report_from_running_nodes() {
+    fn choice_needs_a_rank_from_members_and_from_running_nodes() {
         assert_eq!(chosen(&[at(2, 5)], 1), None);
         assert_eq!(chosen(&[at(2, 5), UNRANKED], 2), None);
         assert_eq!(chosen(&[at(2, 5), EMPTY], 3), None);
-        assert_eq!(chosen(&[at(2, 5), EMPTY, UNRANKED], 3), Some(0));
+        assert_eq!(chosen(&[at(2, 5), EMPTY, UNRANKED], 3), None);
+        assert_eq!(chosen(&[at(2, 5), EMPTY, UNRANKED], 2), Some(0));
         assert_eq!(chosen(&[at(2, 5), EMPTY, at(2, 6)], 3), Some(2));
     }
 
