@@ -1,9 +1,11 @@
 //! Real processes compare their copies for `shoal doctor --compare`, and before a backup.
 
 use std::collections::BTreeSet;
+use std::process::Command;
 
 use crate::harness::{
-    Server, expect_failure, expect_success, path_of, run_shoal, shoal, wait_for, with_each_peer,
+    Server, expect_failure, expect_success, path_of, run_shoal, shoal, shoal_command, wait_for,
+    with_each_peer,
 };
 
 const OPTIONS: &[&str] = &[
@@ -12,6 +14,18 @@ const OPTIONS: &[&str] = &[
     "--repl-diskless-sync-delay",
     "0",
 ];
+
+/// Asserts that a subcommand exits with the code of an unverified result, and prints `reason`.
+#[track_caller]
+pub(crate) fn expect_unverified(mut command: Command, reason: &str) {
+    let state = tempfile::tempdir().unwrap();
+    let output = command
+        .env("XDG_STATE_HOME", state.path())
+        .output()
+        .unwrap();
+    assert_eq!(output.status.code(), Some(5), "{output:?}");
+    assert_contains!(String::from_utf8_lossy(&output.stdout), reason);
+}
 
 /// Returns a primary with keys that need several checks.
 fn primary() -> Server {

@@ -9,7 +9,7 @@ use crate::apply::{OTHER_CLUSTER_SECRET, PREVIOUS_PASSWORD};
 use crate::remote::{CLUSTER_SECRET, OTHER_PASSWORD, PASSWORD};
 
 /// Each exit status, the subcommand that it is limited to, and its meaning.
-const STATUSES: [(&str, Option<&str>, &str); 9] = [
+const STATUSES: [(&str, Option<&str>, &str); 10] = [
     (
         "0",
         None,
@@ -50,6 +50,11 @@ const STATUSES: [(&str, Option<&str>, &str); 9] = [
         "4",
         Some("apply"),
         "shoal apply --dry-run found a difference.",
+    ),
+    (
+        "5",
+        None,
+        "A command that has --accept-unverified did its work, but could not verify the result.",
     ),
 ];
 

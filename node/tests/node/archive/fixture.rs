@@ -88,7 +88,7 @@ impl<'a> Archive<'a> {
         paths
     }
 
-    fn command(&self, args: &[&str], more: &[&str]) -> Command {
+    pub(super) fn command(&self, args: &[&str], more: &[&str]) -> Command {
         let args = [args, more, &["--yes"]].concat();
         self.s3
             .map_or_else(|| shoal_command(&args), |s3| s3.shoal(&args))

@@ -11,6 +11,7 @@ use std::path::Path;
 
 use jiff::Timestamp;
 
+use crate::comparison::expect_unverified;
 use crate::harness::cluster::{Cluster, Node, wait_long};
 use crate::harness::{
     Server, dataset, expect_failure, expect_success, free_port, run_shoal, shoal, words,

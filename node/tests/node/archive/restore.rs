@@ -272,3 +272,17 @@ fn restore_to_a_standalone_replica_overwrites_no_key_of_its_primary() {
     assert_contains!(output, "Kept the existing key 'key' in database 0");
     assert_eq!(primary.text(&["GET", "key"]), "new");
 }
+
+#[test]
+fn restore_that_cannot_read_its_keys_back_has_its_own_exit_code() {
+    let (source, target, archive) = (start_server(), start_server(), Archive::in_directory());
+    source.ok(&["SET", "k", "v"]);
+    archive.record(&source.address(), &[]).catch_up();
+    target.ok(&words("ACL SETUSER default -dump"));
+    let args = ["restore", &archive.location, &target.address()];
+    let options = words("--until latest --replace");
+    expect_unverified(archive.command(&args, &options), "refuses a read");
+    assert_eq!(target.text(&["GET", "k"]), "v");
+    let accepting = [&options[..], &["--accept-unverified"]].concat();
+    expect_success(archive.restore(&target.address(), &accepting));
+}

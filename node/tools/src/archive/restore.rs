@@ -33,6 +33,7 @@ pub(crate) async fn run(session: &Session<'_>, scope: &Scope<'_>) -> Result<Stri
     (config.until, config.replace) = (scope.until.0, scope.replace);
     (config.allows_stale, config.before_flush) = (scope.allows_stale, scope.before_flush);
     config.accepts_loss = scope.accepts_loss;
+    config.keep = scope.keep;
     let (mut driver, mut stale) = (session.start(Task::restore, config), Vec::new());
     let plan = loop {
         match driver

@@ -31,6 +31,9 @@ pub struct RestoreConfig {
     pub databases: DatabaseMap,
     /// Whether to overwrite keys and libraries that the target has. Default: `false`.
     pub replace: bool,
+    /// Whether a key that a client creates during the restore is expected to have another value.
+    /// Otherwise a restore into an empty target compares such keys too. Default: `false`.
+    pub keep: bool,
     /// The number of bytes of keys and writes to execute in memory at a time. Default: 32 MiB.
     pub partition_len: usize,
     /// The size in bytes above which a value is written in pieces of that size. Default: 1 MB.
@@ -51,6 +54,7 @@ impl RestoreConfig {
             patterns: Vec::new(),
             databases: DatabaseMap::default(),
             replace: false,
+            keep: false,
             partition_len: 32 << 20,
             piece_len: PIECE_LEN,
         }

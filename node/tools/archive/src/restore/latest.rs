@@ -75,7 +75,7 @@ async fn find_losses(mut search: Search<'_>) -> Result<Vec<Loss>> {
             };
             match search.between(previous.as_deref(), &index).await {
                 // Damage to old objects must not make the newest state unavailable.
-                Err(error) if error.is_break() => search.io.notice(format!(
+                Err(error) if error.is_break() => search.io.unverified(format!(
                     "Cannot check whether the source lost data when its replication history \
                      changed. {error}"
                 )),

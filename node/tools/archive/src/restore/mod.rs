@@ -79,6 +79,7 @@ pub(crate) async fn run(io: Io, config: RestoreConfig) -> Result<()> {
     if config.replace || plan.existing_keys == 0 {
         writer.check_room(&demand).await?;
     }
+    writer.config_mut().verifies_kept = plan.existing_keys == 0 && !config.keep;
     io.emit(Event::Plan(plan));
     suspend().await;
 

@@ -159,9 +159,12 @@ impl Writer {
         let mut order = Order::default();
         while let Some(entries) = source.next().await? {
             for (entry, outcome) in entries.iter().zip(self.put(&entries, replace).await?) {
-                if outcome == Outcome::Written {
+                let is_unexpected = outcome == Outcome::Kept && self.config.verifies_kept;
+                if outcome == Outcome::Written || is_unexpected {
                     own_keys.insert(order.count);
                 }
+                // A client may have written that key before the statistics were read.
+                self.expected_writes.take_if(|_| is_unexpected);
                 order.add(entry);
                 copied.written += u64::from(outcome == Outcome::Written);
                 copied.kept += u64::from(outcome == Outcome::Kept);

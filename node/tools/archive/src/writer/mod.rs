@@ -82,6 +82,8 @@ pub struct WriteConfig {
     pub piece_len: usize,
     /// The extensions whose values [`Writer::copy`] can compare. Default: none.
     pub(crate) extensions: Extensions,
+    /// Whether [`Writer::copy`] also compares the keys that it has kept. Default: `false`.
+    pub(crate) verifies_kept: bool,
 }
 
 impl WriteConfig {
@@ -94,6 +96,7 @@ impl WriteConfig {
             relative_ttls: false,
             piece_len: PIECE_LEN,
             extensions: Extensions::default(),
+            verifies_kept: false,
         }
     }
 }

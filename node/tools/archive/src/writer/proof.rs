@@ -77,9 +77,10 @@ struct Differences {
 }
 
 impl Writer {
-    /// Fails if the `written` keys of `source` are missing or differ, unless other clients may have
-    /// changed them singly. `order` is that of the last pass, and `before` has the statistics from its
-    /// start. Must directly follow [`Self::confirm`].
+    /// Fails if the `written` keys of `source` are missing or differ. Reports the copy as unverified
+    /// instead if other clients may have changed them singly, or if they cannot be compared. `order`
+    /// is that of the last pass, and `before` has the statistics from its start. Must directly follow
+    /// [`Self::confirm`].
     pub(super) async fn prove(
         &mut self,
         source: &mut impl Source,
@@ -115,13 +116,12 @@ impl Writer {
         if is_flushed && found.has_missing {
             return Err(Error::Unsuitable(FLUSHED.into()));
         } else if found.is_reordered {
-            let text =
-                "Warning: the copy is not verified, because the order of its keys has changed";
-            self.io.notice(text.into());
+            let text = "The order of the keys has changed during the copy";
+            self.io.unverified(text.into());
         } else if has_other_writers {
-            self.io.notice(format!(
-                "Warning: copied keys have changed, such as '{first}'. Other clients may have written \
-                 them, so they are not verified. Changed keys: {count}"
+            self.io.unverified(format!(
+                "Copied keys are missing or differ, such as '{first}'. Other clients have written to \
+                 the target, and may be the cause. Changed keys: {count}"
             ));
         } else if *count > 0 {
             return Err(Error::Unsuitable(format!(
@@ -130,17 +130,16 @@ impl Writer {
             )));
         }
         if found.unverified > 0 {
-            self.io.notice(format!(
-                "Warning: some values are not verified, because the target encodes them differently. \
-                 Their keys exist. Such keys: {}",
+            self.io.unverified(format!(
+                "Some values cannot be compared, because the target encodes them differently. Their \
+                 keys exist. Such keys: {}",
                 found.unverified
             ));
         }
         match result {
             // The right to write is enough for a copy, and a full node can refuse reads.
             Err(error @ (Error::Refused(..) | Error::Full(..))) => {
-                let text = "Warning: the copy is not verified, because the target refuses a read";
-                self.io.notice(format!("{text}. {error}"));
+                (self.io).unverified(format!("The target refuses a read. {error}"));
                 Ok(())
             }
             result => result,

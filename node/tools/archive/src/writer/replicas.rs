@@ -95,8 +95,8 @@ impl Writer {
                 return Err(Error::Unavailable(self.config.node.clone(), text));
             } else if self.io.now() > deadline {
                 // A full resync can take any time, so its replica counts as disconnected.
-                let text = format!("Warning: the replica {replica} does not have the data yet");
-                self.io.notice(text);
+                let text = format!("The replica {replica} does not have the data yet");
+                self.io.unverified(text);
                 break;
             }
             before = Some(offsets);

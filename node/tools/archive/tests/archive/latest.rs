@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use shoal_archive::{Error, Event, RestoreConfig, Task, UnixMillis};
+use shoal_archive::{Error, RestoreConfig, Task, UnixMillis};
 use shoal_sim::{HostId, Loss};
 
 use crate::losses::restart;
@@ -190,7 +190,7 @@ fn latest_after_a_migration_a_restart_with_data_and_deletions_needs_no_consent()
 }
 
 #[test]
-fn latest_is_restored_with_a_notice_if_the_state_before_a_restart_is_damaged() {
+fn latest_is_unverified_if_the_state_before_a_restart_is_damaged() {
     let mut rig = Rig::new(start(1, 1, ""), start(1, 1, ""));
     fill(&mut rig, "k", 20, 1);
     rig.checkpoint();
@@ -206,7 +206,6 @@ fn latest_is_restored_with_a_notice_if_the_state_before_a_restart_is_damaged() {
         rig.store.objects.remove(name);
     }
     rig.spawn(|seed| Task::restore(RestoreConfig::new(node()), seed));
-    let is_warning =
-        |event: &Event| matches!(event, Event::Notice(text) if text.contains("lost data"));
-    assert!(rig.join().unwrap().iter().any(is_warning));
+    let reasons = unverified(&rig.join().unwrap());
+    assert!(reasons.iter().any(|reason| reason.contains("lost data")));
 }

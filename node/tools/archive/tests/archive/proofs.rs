@@ -1,6 +1,6 @@
 //! The reading back of restored keys.
 
-use shoal_archive::{Error, Event, RestoreConfig, Task};
+use shoal_archive::{Error, RestoreConfig, Task};
 use shoal_commands::{Catalog, CommandFlags};
 use shoal_keyspace::Extensions;
 use shoal_observer::Info;
@@ -25,7 +25,8 @@ fn archived() -> Rig {
     rig
 }
 
-/// Runs a restore, and calls `interfere` after its last write. Returns its warnings.
+/// Runs a restore, and calls `interfere` after its last write. Returns the reasons why it is
+/// not verified.
 fn restore(
     rig: &mut Rig,
     configure: impl FnOnce(&mut RestoreConfig),
@@ -38,11 +39,7 @@ fn restore(
     rig.run_until(|rig| has_notice(&rig.writers[0], "Waiting for the replica"));
     interfere(rig);
     rig.target.resume_process(REPLICA).unwrap();
-    let warnings = rig.join()?.into_iter().filter_map(|event| match event {
-        Event::Notice(text) if text.starts_with("Warning") => Some(text),
-        _ => None,
-    });
-    Ok(warnings.collect())
+    Ok(unverified(&rig.join()?))
 }
 
 /// Changes a value in the target, and then forges statistics that show no further write.
@@ -122,6 +119,32 @@ fn restore_names_the_keys_that_clients_change_and_leaves_them() {
 }
 
 #[test]
+fn missing_key_beside_an_unrelated_write_is_unverified() {
+    let mut rig = archived();
+    let interfere = |rig: &mut Rig| {
+        let slot = Slot::of_key(b"text").to_string();
+        (rig.target).corrupt_memory(FIRST, &["CLUSTER", "FLUSHSLOT", &slot]);
+        call(&mut rig.target, "SET unrelated 1");
+    };
+    let reasons = restore(&mut rig, |_| (), interfere).unwrap();
+    assert!(matches!(&reasons[..], [text] if text.contains("'text'")));
+}
+
+#[test]
+fn key_that_a_client_creates_first_is_unverified_without_keep() {
+    for keep in [false, true] {
+        let mut rig = archived();
+        let mut config = RestoreConfig::new(node());
+        config.keep = keep;
+        rig.spawn(|seed| Task::restore(config, seed));
+        // The restore reads the statistics after its plan, and before its first write.
+        rig.interrupt_at(|reply| reply.contains("cmdstat_"));
+        call(&mut rig.target, "SET text mine");
+        assert_eq!(unverified(&rig.join().unwrap()).is_empty(), keep);
+    }
+}
+
+#[test]
 fn kept_keys_other_keys_and_reads_neither_differ_nor_excuse_a_difference() {
     for is_corrupt in [false, true] {
         let mut rig = archived();
@@ -156,11 +179,11 @@ fn data_that_expires_during_a_restore_is_no_difference_despite_another_clock() {
 }
 
 #[test]
-fn restore_without_the_right_to_read_succeeds_with_a_warning() {
+fn restore_without_the_right_to_read_is_unverified() {
     let mut rig = archived();
     on(&mut rig.target, FIRST, "ACL SETUSER default -dump");
     let warnings = restore(&mut rig, |_| (), |_| ()).unwrap();
-    assert!(matches!(&warnings[..], [text] if text.contains("not verified")));
+    assert!(matches!(&warnings[..], [text] if text.contains("refuses a read")));
 }
 
 #[test]
@@ -189,9 +212,8 @@ fn large_key_that_changes_its_type_while_it_is_read_is_one_difference() {
     rig.interrupt_at(|reply| reply.starts_with("$262144"));
     call(&mut rig.target, "DEL long; RPUSH long x");
     rig.run_until(|rig| rig.writers[0].result.is_some());
-    assert!(has_notice(&rig.writers[0], "Changed keys: 1"));
-    assert!(!has_notice(&rig.writers[0], "refuses a read"));
-    rig.join().unwrap();
+    let reasons = unverified(&rig.join().unwrap());
+    assert!(matches!(&reasons[..], [text] if text.ends_with("Changed keys: 1")));
 }
 
 fn json() -> Extensions {

@@ -168,6 +168,15 @@ pub(crate) fn has_notice(archiver: &ArchiveProcess, part: &str) -> bool {
     events.any(|it| matches!(it, Event::Notice(text) if text.contains(part)))
 }
 
+/// Returns the reason of each [`Event::Unverified`].
+pub(crate) fn unverified(events: &[Event]) -> Vec<String> {
+    let reasons = events.iter().filter_map(|event| match event {
+        Event::Unverified(reason) => Some(reason.clone()),
+        _ => None,
+    });
+    reasons.collect()
+}
+
 pub(crate) struct Rig {
     pub(crate) source: World,
     pub(crate) target: World,

@@ -78,8 +78,7 @@ pub(super) fn run(
     for event in &process.events {
         cluster.note(HostId(0), format_args!("> copy: {event:?}"));
         // The target has no other clients, so no difference has an excuse.
-        let has_changed =
-            matches!(event, Event::Notice(text) if text.contains("keys have changed"));
+        let has_changed = matches!(event, Event::Unverified(text) if text.contains("Changed keys"));
         ensure!(!has_changed, "a copy has read back other values: {event:?}");
     }
     process.kill(&mut target.world, store);
