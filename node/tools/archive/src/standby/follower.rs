@@ -291,7 +291,13 @@ impl<'a> Follower<'a> {
             true => (detached, SlotSet::new()),
             false => (SlotSet::new(), detached),
         };
-        let search = round_trip::find(&self.standby.archive, head, part, &self.progress, &empty);
+        let search = round_trip::find(
+            &self.standby.archive,
+            &self.catalog,
+            part,
+            &self.progress,
+            &empty,
+        );
         Ok(self.target.keep_alive(search).await?.union(&occupied))
     }
 

@@ -157,6 +157,28 @@ fn slot_that_moves_away_and_back_keeps_its_keys_on_the_standby() {
 }
 
 #[test]
+fn slot_that_visits_a_shard_without_a_track_keeps_its_keys_on_the_standby() {
+    let mut rig = following(
+        start(2, 2, "repl-backlog-size 16kb\n"),
+        start(1, 1, STANDBY),
+    );
+    rig.kill_writer();
+    rig.kill_archiver();
+    migrate(&mut rig.source, "b", HostId(1));
+    rig.run(1000);
+    migrate(&mut rig.source, "b", FIRST);
+    rig.run(1000);
+    // The other shard's track ends before the visit.
+    for _ in 0..8 {
+        call(&mut rig.source, &format!("SET a {}", "x".repeat(30_000)));
+    }
+    rig.start_archiver();
+    rig.checkpoint();
+    rig.start_follower();
+    assert_keeps_b(&mut rig);
+}
+
+#[test]
 fn slot_that_moves_away_and_back_keeps_its_keys_during_the_first_load() {
     for is_interrupted in [false, true] {
         let mut source = start(2, 2, "");
