@@ -80,6 +80,9 @@ pub enum Event {
         /// The slots. A standalone server has all.
         slots: Box<SlotSet>,
     },
+    /// A comparison has found that the standby's functions differ from the archive. Replacing them is
+    /// the task's next work.
+    DifferingFunctions,
     /// Every slot of the standby has been compared with the archive since this time. A follower also
     /// reports the last such time of its predecessors.
     Compared(UnixMillis),

@@ -150,6 +150,10 @@ fn show_comparison(console: &Console, event: Event) {
             let slots = slots.to_string();
             console.emit(json!({"event": "differing", "slots": slots}), &text);
         }
+        Event::DifferingFunctions => {
+            let text = "The functions differ from the archive, and will be replaced";
+            console.emit(json!({"event": "differing_functions"}), text);
+        }
         Event::Compared(time) => {
             let time = format!("{:.0}", timestamp(time));
             let text = format!("All keys have been compared with the archive since {time}");

@@ -98,8 +98,8 @@ pub(super) fn problem(status: &StandbyStatus, now: Timestamp) -> Option<Finding>
 
 /// Returns a note if the last comparison has found a difference, which a rebuild then removes.
 pub(super) fn difference(status: &StandbyStatus) -> Option<Finding> {
-    let title = "The last comparison found keys of the standby that differed from the archive";
-    let advice = "The follower rebuilds their slots, and names them in its output. If this recurs, \
+    let title = "The last comparison found data of the standby that differed from the archive";
+    let advice = "The follower repairs it, and names the slots or the functions in its output. If this recurs, \
                   check the memory of the machines, and look for clients that write to the standby";
     (status.has_differed).then(|| finding(Level::Note, title, advice))
 }

@@ -16,6 +16,7 @@ use super::{Standby, layout, memory, refusal, round_trip};
 use crate::checksum::Server;
 use crate::command::{Effect, number, replay_error, spans_slots};
 use crate::error::{Error, Result};
+use crate::event::Event;
 use crate::format::{Index, Part, Point, Record, Series};
 use crate::loss::{Search, StandbyCopy, Verdict};
 use crate::mark::{FIRST_SLOT, slot_of};
@@ -187,6 +188,14 @@ impl<'a> Follower<'a> {
                 .libraries_at(&head.latest)
                 .await?
                 .codes();
+            // Functions have no marker that would show whether they are only behind.
+            if self.libraries.is_none()
+                && self.applied.is_some()
+                && self.target.has_libraries(&wanted).await? == Some(false)
+            {
+                let text = "Replacing the standby's functions, which are not those of the archive";
+                self.standby.io.notice(text.into());
+            }
             self.target
                 .load_libraries(&wanted, Conflict::Mirror)
                 .await?
@@ -226,9 +235,20 @@ impl<'a> Follower<'a> {
         Ok(())
     }
 
-    /// Makes the next advance read the standby's functions, and replace those that differ.
-    pub(super) fn recheck_libraries(&mut self) {
-        self.libraries = None;
+    /// Replaces the standby's functions if they have changed since the advance to `head`, and returns
+    /// whether they had.
+    pub(super) async fn compare_libraries(&mut self, head: &Index) -> Result<bool> {
+        if self.libraries != Some(head.latest.libraries()) {
+            return Ok(false);
+        }
+        let libraries = self.standby.archive.libraries_at(&head.latest).await?;
+        let wanted = libraries.codes();
+        let differs = self.target.has_libraries(&wanted).await? == Some(false);
+        if differs {
+            self.standby.io.emit(Event::DifferingFunctions);
+        }
+        let loaded = self.target.load_libraries(&wanted, Conflict::Mirror);
+        loaded.await?.complete().map(|()| differs)
     }
 
     /// Fails if the standby may have lost writes. The markers reveal any loss but an eviction, which

@@ -69,13 +69,13 @@ impl Schedule {
                 self.due = Some(after(FAILURE_DELAY));
             }
             Progress::Complete => {
+                let have_libraries_differed = follower.compare_libraries(head).await?;
                 let last = Compared {
                     began: comparison.began,
-                    has_differed: !comparison.differing.is_empty(),
+                    has_differed: have_libraries_differed || !comparison.differing.is_empty(),
                 };
                 (self.running, self.last, self.due) = (None, Some(last), Some(next));
                 io.emit(Event::Compared(last.began));
-                follower.recheck_libraries();
                 return (Note::COMPARED.set(&mut follower.target, &last.encode())).await;
             }
         }

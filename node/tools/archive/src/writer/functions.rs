@@ -68,6 +68,18 @@ impl Target {
         Ok(names.len())
     }
 
+    /// Returns whether every primary has exactly the libraries `codes`, unless one denies the query.
+    pub(crate) async fn has_libraries(&mut self, codes: &[Bytes]) -> Result<Option<bool>> {
+        let wanted = BTreeSet::from_iter(codes);
+        for primary in &mut self.primaries {
+            match list(&mut primary.connection).await? {
+                Some(found) if BTreeSet::from_iter(&found) == wanted => {}
+                found => return Ok(found.map(|_| false)),
+            }
+        }
+        Ok(Some(true))
+    }
+
     pub(crate) async fn load_libraries(
         &mut self,
         codes: &[Bytes],

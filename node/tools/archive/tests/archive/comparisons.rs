@@ -318,13 +318,16 @@ fn follower_frees_the_space_of_its_comparison_during_a_promotion() {
 }
 
 #[test]
-fn comparison_restores_the_functions() {
+fn comparison_reports_and_restores_the_functions() {
     let mut rig = following(start(1, 1, ""), start(1, 1, STANDBY));
     on(&mut rig.source, FIRST, LIBRARY);
     follow_with(&mut rig, config());
     rig.assert_standby_catches_up();
-    plant(&mut rig.target, "b", "FUNCTION FLUSH");
+    let is_report = |event: &Event| matches!(event, Event::DifferingFunctions);
     compare(&mut rig);
+    assert!(!rig.writers[0].events.iter().any(is_report));
+    plant(&mut rig.target, "b", "FUNCTION FLUSH");
+    rig.run_until(|rig| rig.writers[0].events.iter().any(is_report));
     rig.assert_standby_catches_up();
     assert_eq!(on(&mut rig.target, FIRST, "FCALL f 0"), Frame::Integer(7));
 }
