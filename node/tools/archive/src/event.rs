@@ -86,7 +86,8 @@ pub enum Event {
     /// Every slot of the standby has been compared with the archive since this time. A follower also
     /// reports the last such time of its predecessors.
     Compared(UnixMillis),
-    /// A promotion continues without a complete comparison with the archive.
+    /// A promotion continues without a complete comparison with the archive, and so will report
+    /// [`Self::Unverified`].
     #[non_exhaustive]
     Uncompared {
         /// The cause.

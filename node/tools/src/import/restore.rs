@@ -86,7 +86,8 @@ struct ArchiveOptions {
     /// Apply the rest of the archive to a standby, and open it for writes.
     #[arg(long, conflicts_with_all = ["replace", "keep", "map_database"])]
     promote: bool,
-    /// With --promote, take the standby as it is, without reading the archive.
+    /// With --promote, take the standby as it is, without reading the archive. The result is then
+    /// not verified.
     #[arg(long, requires = "promote", conflicts_with_all = ["until", "follow"])]
     force: bool,
     /// With --promote, compare all keys with the archive first, however long that takes.

@@ -68,7 +68,7 @@ pub struct StandbyConfig {
     /// The extensions whose commands the archive may have. Default: none.
     pub extensions: Extensions,
     /// Whether a promotion takes the standby as it is, without reading the archive. It then reports
-    /// any [`Event::Incomplete`]. Default: `false`.
+    /// [`Event::Unverified`], and any [`Event::Incomplete`]. Default: `false`.
     pub force: bool,
     /// Whether to follow a source that has lost its data, and so to delete the standby's copy,
     /// instead of failing with [`Error::SourceLostData`]. Default: `false`.
@@ -303,6 +303,10 @@ impl Standby {
         }
         target.await_replicas().await?;
         Note::PROMOTED.delete(&mut target).await?;
+        if !decided.is_compared {
+            let text = "The promotion has not compared all keys with the archive";
+            self.io.unverified(text.into());
+        }
         if !decided.incomplete.is_empty() {
             let (set, slots) = (target.unsharded.unwrap_or_default(), decided.incomplete);
             let databases = set
@@ -343,6 +347,7 @@ impl Standby {
             ));
         }
         decided.applied = None;
+        decided.is_compared = false;
         Ok(decided)
     }
 
@@ -358,7 +363,7 @@ impl Standby {
             .ok_or(Error::Gap(head.latest.missing()))?;
         let mut follower = Follower::open(self, target, &head).await?;
         follower.advance(&head, true).await?;
-        schedule::compare_finally(&mut follower, &head).await?;
+        let is_compared = schedule::compare_finally(&mut follower, &head).await?;
 
         // Add the keys that had already left the slots that the source was moving key by key.
         let (mut target, restore) = (follower.target, self.config.for_restore());
@@ -389,6 +394,7 @@ impl Standby {
             Decision {
                 applied,
                 incomplete,
+                is_compared,
                 is_open: false,
             },
         ))
@@ -423,9 +429,13 @@ impl Standby {
             });
             for address in members.iter().cloned().chain(replicas) {
                 if let Err(error) = self.switch_node_off(&address, query, &identity).await {
-                    self.io.notice(format!(
-                        "Set `standby no` in this node's configuration yourself. {error}"
-                    ));
+                    let text =
+                        format!("Set `standby no` in this node's configuration yourself. {error}");
+                    // Such a node has the option from its command line, which no tool can change.
+                    match text.contains("without a config file") {
+                        true => self.io.notice(text),
+                        false => self.io.unverified(text),
+                    }
                 }
             }
         }
@@ -467,6 +477,7 @@ async fn take_as_is(target: &mut Target) -> Result<Decision> {
     Ok(Decision {
         applied,
         incomplete,
+        is_compared: false,
         is_open: false,
     })
 }

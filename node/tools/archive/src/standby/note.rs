@@ -88,23 +88,29 @@ impl Compared {
     }
 }
 
+const COMPARED_WORD: &str = "compared";
+
 /// The record that a promotion has finished writing data. The standby stores it until the promotion
 /// ends, so that a repeated promotion never overwrites clients' writes.
 #[derive(Clone)]
 pub(super) struct Decision {
     pub(super) applied: Option<UnixMillis>,
     pub(super) incomplete: SlotSet,
+    /// Whether the promotion has compared all keys with the archive.
+    pub(super) is_compared: bool,
     /// Whether this process has seen all primaries accept writes with their data. Not stored.
     pub(super) is_open: bool,
 }
 
 impl Decision {
-    /// Parses the time, which may be empty, and then a space before each slot.
+    /// Parses the time, which may be empty, and then a space before each slot and before any
+    /// [`COMPARED_WORD`].
     pub(super) fn parse(text: &str) -> Self {
         let mut words = text.split(' ');
         Self {
             applied: words.next().and_then(|it| it.parse().ok()).map(UnixMillis),
             incomplete: words.filter_map(|it| it.parse::<Slot>().ok()).collect(),
+            is_compared: text.ends_with(COMPARED_WORD),
             is_open: false,
         }
     }
@@ -112,6 +118,7 @@ impl Decision {
     pub(super) fn encode(&self) -> String {
         let mut text = self.applied.map(|it| it.0.to_string()).unwrap_or_default();
         text.extend(self.incomplete.iter().map(|it| format!(" {it}")));
+        text.extend(self.is_compared.then(|| format!(" {COMPARED_WORD}")));
         text
     }
 }

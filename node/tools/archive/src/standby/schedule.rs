@@ -94,8 +94,8 @@ impl Schedule {
 
 /// Compares a standby that has advanced to `head` for the last time, and rebuilds what differs.
 /// Unless the operator has asked for it, a comparison that is slow or impossible is omitted. A slot that
-/// is known to differ is never promoted.
-pub(super) async fn compare_finally(follower: &mut Follower<'_>, head: &Index) -> Result<()> {
+/// is known to differ is never promoted. Returns whether the comparison was complete.
+pub(super) async fn compare_finally(follower: &mut Follower<'_>, head: &Index) -> Result<bool> {
     let standby = follower.standby;
     let (io, is_required) = (&standby.io, standby.config.must_compare);
     let lens = head.latest.parts.iter().map(|part| {
@@ -116,6 +116,7 @@ pub(super) async fn compare_finally(follower: &mut Follower<'_>, head: &Index) -
             Progress::Complete => break None,
         }
     };
+    let is_complete = obstacle.is_none();
     match obstacle {
         None => io.emit(Event::Compared(comparison.began)),
         Some(error) if is_required => return Err(error),
@@ -130,5 +131,5 @@ pub(super) async fn compare_finally(follower: &mut Follower<'_>, head: &Index) -
     if !comparison.differing.is_empty() {
         follower.advance(head, true).await?;
     }
-    Ok(())
+    Ok(is_complete)
 }

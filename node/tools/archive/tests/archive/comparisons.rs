@@ -381,6 +381,7 @@ fn promotion_omits_a_slow_comparison_unless_it_is_required() {
         let events = rig.join().unwrap();
         let is_omitted = |event: &Event| matches!(event, Event::Uncompared { last: None, .. });
         assert_eq!(events.iter().any(is_omitted), !must_compare);
+        assert_eq!(unverified(&events).is_empty(), must_compare);
         assert_eq!(differing(&events).len(), usize::from(must_compare));
     }
 }
