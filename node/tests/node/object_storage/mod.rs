@@ -204,6 +204,39 @@ fn upload_whose_completion_has_no_reply_succeeds_only_if_its_object_exists() {
 }
 
 #[test]
+fn proxy_variables_apply_by_scheme_and_errors_name_the_proxy() {
+    let (source, s3) = (start_server(), Mock::start());
+    std::fs::write(s3.home.path().join("token"), "first").unwrap();
+    let refusal = "HTTP/1.1 403 Forbidden\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
+    let proxy = gateway::serve(move |_, _| refusal.into());
+    let address = proxy.strip_prefix("http://").unwrap();
+    let url = format!("http://user:marked@{address}");
+    let backup = |first: &str, variables: &[(&str, &str)]| {
+        let mut command = s3.shoal(&["backup", first, "s3://bucket/a"]);
+        command.envs(variables.iter().copied());
+        run_to_end(command)
+    };
+    expect_success(backup(&source.address(), &[("HTTPS_PROXY", &url)]));
+    for name in ["http_proxy", "ALL_PROXY"] {
+        let reason = format!("through the proxy {address} from {name}");
+        let output = expect_failure(backup("--verify", &[(name, &url)]), &reason);
+        assert!(
+            !output.contains("marked") && !output.contains("credentials"),
+            "{output}"
+        );
+        expect_success(backup(
+            "--verify",
+            &[(name, &url), ("no_proxy", "a, 127.0.0.0/8")],
+        ));
+    }
+    let socks = format!("socks5://{address}");
+    expect_failure(
+        backup("--verify", &[("ALL_PROXY", &socks)]),
+        "ALL_PROXY is not",
+    );
+}
+
+#[test]
 fn web_identity_token_is_exchanged_again_only_when_the_credentials_age() {
     let (source, s3) = (start_server(), Mock::start());
     let backup = |first: &str| run_to_end(s3.shoal(&["backup", first, "s3://bucket/a"]));

@@ -1,39 +1,30 @@
 //! Signs and sends the requests to one bucket, and retries those that fail temporarily.
 
 use std::io::{self, ErrorKind};
-use std::sync::Arc;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use jiff::Timestamp;
 use md5::{Digest, Md5};
 use rusty_s3::{Bucket, Method};
-use tokio_rustls::rustls::crypto::ring;
-use ureq::tls::{RootCerts, TlsConfig};
-use ureq::{Agent, http};
+use ureq::http;
 
 use super::environment;
-use super::response::{self, Response, check};
+use super::response::Response;
+use super::route::{REQUEST_TIMEOUT, Route};
 use super::service::Service;
 use super::web_identity::WebIdentity;
 
 const RETRIES: u32 = 6;
 /// The longest delay before the first retry. It doubles with each retry, to 12.6 s in all.
 const BACKOFF_MILLIS: u64 = 200;
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// The longest time without progress. S3 sends spaces while it assembles a multipart upload.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
-/// The limit for a whole request, and the lifetime of its signature.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(900);
-/// The number of connections that stay open, which covers the requests that a restore sends ahead.
-const CONNECTIONS_MAX: usize = 32;
 
 type Pairs<'a> = &'a [(&'a str, &'a str)];
 
 pub(super) struct Client {
     pub(super) bucket: Bucket,
     pub(super) service: Service,
-    agent: Agent,
+    route: Route,
     /// The source of the credentials, if there are no keys.
     identity: Option<WebIdentity>,
 }
@@ -43,33 +34,13 @@ impl Client {
         let (bucket, service) = environment::bucket(bucket)?;
         let identity = match environment::credentials() {
             Ok(_) => None,
-            Err(missing) => Some(WebIdentity::from_environment().ok_or(missing)?),
+            Err(missing) => Some(WebIdentity::from_environment()?.ok_or(missing)?),
         };
-        let is_plain = bucket.base_url().scheme() == "http"
-            && identity.iter().all(|it| it.endpoint.starts_with("http:"));
-        let roots = match is_plain {
-            true => RootCerts::new_with_certs(&[]),
-            false => environment::root_certificates()?,
-        };
-        #[expect(deprecated, reason = "ring lacks only post-quantum algorithms")]
-        let tls = TlsConfig::builder()
-            .unversioned_rustls_crypto_provider(Arc::new(ring::default_provider()))
-            .root_certs(roots);
-        let config = Agent::config_builder()
-            .tls_config(tls.build())
-            .http_status_as_error(false)
-            .max_redirects(0)
-            .max_idle_connections(CONNECTIONS_MAX)
-            .max_idle_connections_per_host(CONNECTIONS_MAX)
-            .timeout_connect(Some(CONNECT_TIMEOUT))
-            .timeout_per_read(Some(IDLE_TIMEOUT))
-            .timeout_per_write(Some(IDLE_TIMEOUT))
-            .timeout_global(Some(REQUEST_TIMEOUT));
-        let agent = config.build().new_agent();
+        let route = Route::to(bucket.base_url().as_str())?;
         Ok(Self {
             bucket,
             service,
-            agent,
+            route,
             identity,
         })
     }
@@ -91,7 +62,10 @@ impl Client {
         // The signature covers both lists in sorted order.
         query.sort_unstable();
         headers.sort_unstable();
-        let attempt = || check(method, self.exchange(method, key, &query, &headers, body)?);
+        let attempt = || {
+            let response = self.exchange(method, key, &query, &headers, body)?;
+            self.route.check(method, response)
+        };
         for retry in 0..RETRIES {
             match attempt() {
                 Err(error) if error.kind() == ErrorKind::Other => {
@@ -114,7 +88,7 @@ impl Client {
         body: &[u8],
     ) -> io::Result<Response> {
         let credentials = match &self.identity {
-            Some(identity) => identity.credentials(&self.agent)?,
+            Some(identity) => identity.credentials()?,
             // Another program may have renewed the file with the credentials.
             None => environment::credentials().map_err(io::Error::other)?,
         };
@@ -135,12 +109,12 @@ impl Client {
             request = request.header(*name, *value);
         }
         let send = || match method {
-            Method::Put | Method::Post => self.agent.run(request.body(body)?),
-            _ => self.agent.run(request.body(())?),
+            Method::Put | Method::Post => self.route.agent.run(request.body(body)?),
+            _ => self.route.agent.run(request.body(())?),
         };
         // The endpoint's URL can contain a password.
         let host = url.authority().rsplit('@').next().unwrap_or_default();
-        let response = response::read(host, send())?;
+        let response = self.route.read(host, send())?;
         if let (Some(identity), 400..=403) = (&self.identity, response.status().as_u16()) {
             identity.forget();
         }

@@ -7,18 +7,19 @@ use std::time::{Duration, Instant};
 use jiff::Timestamp;
 use rusty_s3::{Credentials, Method};
 use shoal_platform::error_text;
-use ureq::Agent;
 
 use super::assumed_role::AssumedRole;
 use super::environment::region;
-use super::{response, xml};
+use super::route::Route;
+use super::xml;
 use crate::remote::environment;
 
 /// The pause after a failed renewal, during which the earlier credentials are used.
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 
 pub(super) struct WebIdentity {
-    pub(super) endpoint: String,
+    endpoint: String,
+    route: Route,
     role: String,
     token_file: String,
     /// The credentials, and the time at which to renew them.
@@ -26,27 +27,35 @@ pub(super) struct WebIdentity {
 }
 
 impl WebIdentity {
-    pub(super) fn from_environment() -> Option<Self> {
+    pub(super) fn from_environment() -> Result<Option<Self>, String> {
         let amazon = || Some(format!("https://sts.{}.amazonaws.com", region()?));
         let endpoint =
             environment("AWS_ENDPOINT_URL_STS").or_else(|| environment("AWS_ENDPOINT_URL"));
-        Some(Self {
-            endpoint: endpoint.or_else(amazon)?,
-            role: environment("AWS_ROLE_ARN")?,
-            token_file: environment("AWS_WEB_IDENTITY_TOKEN_FILE")?,
+        let (Some(endpoint), Some(role), Some(token_file)) = (
+            endpoint.or_else(amazon),
+            environment("AWS_ROLE_ARN"),
+            environment("AWS_WEB_IDENTITY_TOKEN_FILE"),
+        ) else {
+            return Ok(None);
+        };
+        Ok(Some(Self {
+            route: Route::to(&endpoint)?,
+            endpoint,
+            role,
+            token_file,
             current: Mutex::default(),
-        })
+        }))
     }
 
     /// Returns the credentials, and renews them after half of their lifetime.
-    pub(super) fn credentials(&self, agent: &Agent) -> io::Result<Credentials> {
+    pub(super) fn credentials(&self) -> io::Result<Credentials> {
         let mut current = self.current();
         let valid = match current.take() {
             Some(fresh) if Instant::now() < fresh.1 => fresh,
             Some((old, _)) => self
-                .assume_role(agent)
+                .assume_role()
                 .unwrap_or_else(|_| (old, Instant::now() + RETRY_INTERVAL)),
-            None => self.assume_role(agent).map_err(|error| {
+            None => self.assume_role().map_err(|error| {
                 // Other kinds would be taken for statements about an object.
                 let kind = match error.kind() {
                     io::ErrorKind::Other => io::ErrorKind::Other,
@@ -70,7 +79,7 @@ impl WebIdentity {
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn assume_role(&self, agent: &Agent) -> io::Result<(Credentials, Instant)> {
+    fn assume_role(&self) -> io::Result<(Credentials, Instant)> {
         let token = std::fs::read_to_string(&self.token_file).map_err(|error| {
             io::Error::new(
                 error.kind(),
@@ -78,14 +87,15 @@ impl WebIdentity {
             )
         })?;
         let session = environment("AWS_ROLE_SESSION_NAME");
-        let sent = agent.post(&self.endpoint).send_form([
+        let sent = self.route.agent.post(&self.endpoint).send_form([
             ("Action", "AssumeRoleWithWebIdentity"),
             ("Version", "2011-06-15"),
             ("RoleArn", &self.role),
             ("RoleSessionName", session.as_deref().unwrap_or("shoal")),
             ("WebIdentityToken", token.trim()),
         ]);
-        let reply = response::check(Method::Post, response::read("the token service", sent)?)?;
+        let reply = self.route.read("the token service", sent)?;
+        let reply = self.route.check(Method::Post, reply)?;
         let role = AssumedRole::parse(reply.body())?;
         let expiry = role
             .expiration
