@@ -30,6 +30,25 @@ fn assert_replicates(primary: &Node, replica: &Node, auth: &[&str]) {
 }
 
 #[test]
+fn backup_has_no_secret_option_and_only_private_files() {
+    let configure = [
+        "CONFIG SET primaryauth marked-1 tls-key-file-pass marked-2",
+        "CONFIG SET cluster-auth-secret marked-3-0123456789abcdef0123456789abcdef",
+        "CONFIG SET requirepass marked-4",
+    ];
+    let dir = back_up("marked-4", &configure);
+    for entry in dir.path().read_dir().unwrap() {
+        let path = entry.unwrap().path();
+        let content = std::fs::read(&path).unwrap();
+        assert!(
+            !String::from_utf8_lossy(&content).contains("marked"),
+            "{path:?}"
+        );
+        assert_eq!(mode_of(&path) & 0o077, 0, "{path:?}");
+    }
+}
+
+#[test]
 fn restore_applies_users_and_options_to_every_node_only_on_request() {
     let configure = [
         "ACL SETUSER app on >app-secret ~* +get",
@@ -41,7 +60,9 @@ fn restore_applies_users_and_options_to_every_node_only_on_request() {
     }
     let mut nodes = Cluster::form(start(&shoal(), 2)).nodes;
     let member = nodes[0].address();
-    let restore = ["restore", path_of(&dir), &member];
+    let without_password = ["restore", path_of(&dir), &member, "--users", "--yes"];
+    assert_fails(&without_password, "Set REDISCLI_AUTH");
+    let restore = ["restore", path_of(&dir), &member, "--pass", "db-secret"];
     let output = execute(&restore);
     assert_contains!(output, "has ACL users that the target lacks: app");
     assert_contains!(output, "The target needs no password");
@@ -90,17 +111,11 @@ fn restore_that_disables_the_default_user_switches_the_replicas_first() {
     let dir = back_up("admin:a", &configure);
     let nodes = Cluster::form(start(&shoal(), 2)).nodes;
     let (dir, member) = (path_of(&dir), nodes[0].address());
-    let output = execute(&["restore", dir, &member, "--users"]);
-    assert_contains!(output, "the user default keeps its current rights");
-    assert_replicates(&nodes[0], &nodes[1], &["AUTH", "admin", "a"]);
-
-    execute(&[
-        "restore",
-        dir,
-        &format!("redis://admin:a@{member}"),
-        "--users",
-        "--skip-data",
-    ]);
+    assert_fails(
+        &["restore", dir, &member, "--users", "--yes"],
+        "Set REDISCLI_AUTH",
+    );
+    execute(&["restore", dir, &member, "--users", "--save", "--pass", "a"]);
     assert_contains!(nodes[1].text(&["DBSIZE"]), "NOAUTH");
     assert_replicates(&nodes[0], &nodes[1], &["AUTH", "admin", "a"]);
 }

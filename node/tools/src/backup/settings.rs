@@ -1,7 +1,7 @@
 //! The ACL users and the options of a node, and their files in a backup.
 //!
 //! The file of users has the lines of `ACL LIST`. The file of options has one name and one quoted
-//! value per line.
+//! value per line, and no secrets.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +28,7 @@ pub(super) type Users = BTreeMap<Vec<u8>, User>;
 pub(super) type Values = BTreeMap<String, Vec<u8>>;
 
 /// The users and the options of a node or a backup. A part that is unknown is empty.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Settings {
     pub(super) users: Users,
     pub(super) options: Values,
@@ -77,7 +77,12 @@ impl User {
 
     /// Returns `true` if `password` is one of the user's own.
     pub(super) fn has_password(&self, password: &[u8]) -> bool {
-        self.has(format!("#{}", hex(Sha256::new_with_prefix(password))).as_bytes())
+        self.has(&Self::rule_for(password))
+    }
+
+    /// Returns the rule that adds the hash of `password`.
+    pub(super) fn rule_for(password: &[u8]) -> Vec<u8> {
+        format!("#{}", hex(Sha256::new_with_prefix(password))).into()
     }
 
     /// Returns the rules that add the hashes of the passwords.
@@ -127,6 +132,7 @@ pub(super) async fn save(
     let users = query_users(&mut client).await;
     manifest.users = write(USERS_FILE, "ACL users", "+acl|list", &users).await?;
     let options = query_options(&mut client).await;
+    let options = options.map(|text| without_secrets(&text));
     manifest.options = write(OPTIONS_FILE, "options", "+config|get", &options).await?;
 
     let Ok(saved) = users.map(|text| parse_users(&text)) else {
@@ -141,6 +147,43 @@ pub(super) async fn save(
         }
     }
     Ok(())
+}
+
+/// Removes the lines of a file of options that may hold a secret.
+fn without_secrets(text: &[u8]) -> Vec<u8> {
+    let lines = text.split_inclusive(|byte| *byte == b'\n');
+    let public = lines.filter(|line| {
+        let options = parse_options(line);
+        !options.is_empty() && options.iter().all(|(name, value)| is_public(name, value))
+    });
+    public.flatten().copied().collect()
+}
+
+fn is_public(name: &str, value: &[u8]) -> bool {
+    const SECRET_WORDS: [&str; 7] = [
+        "auth",
+        "credential",
+        "key",
+        "pass",
+        "pwd",
+        "secret",
+        "token",
+    ];
+    match shoal_config::options::find(name.as_bytes()) {
+        // The name of the replicas' user is in the file of users too.
+        Some((option, _)) => {
+            option.name == "masteruser" || !shoal_config::is_sensitive(name.as_bytes())
+        }
+        // Any text could be a secret in an option of another server, or of its modules.
+        None if matches!(value, b"yes" | b"no") => true,
+        None => {
+            let name = name.to_ascii_lowercase();
+            value
+                .iter()
+                .all(|byte| byte.is_ascii_digit() || *byte == b'-')
+                && !SECRET_WORDS.iter().any(|word| name.contains(word))
+        }
+    }
 }
 
 /// Returns the node's users in the format of their file.
@@ -194,4 +237,18 @@ pub(super) fn parse_options(text: &[u8]) -> Values {
     text.split(|byte| *byte == b'\n')
         .filter_map(option)
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn secrets_of_known_and_unknown_options_are_removed() {
+        let public = "hz \"10\"\nmasteruser \"copy\"\nmodule.limit \"5\"\nmodule.keys \"no\"\n";
+        let secret =
+            "primaryauth \"a\"\nrequirepass \"1\"\nldap.bind_passwd \"1\"\nmodule.url \"a\"\n";
+        let text = without_secrets([secret, public].concat().as_bytes());
+        assert_eq!(String::from_utf8(text).unwrap(), public);
+    }
 }

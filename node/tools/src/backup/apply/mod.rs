@@ -6,8 +6,10 @@ mod users;
 use clap::{ArgGroup, Args};
 use futures_util::future::{join_all, try_join_all};
 
+use sha2::{Digest, Sha256};
 use shoal_config::info_fields::CLUSTER_SETTINGS_VERSION;
 
+use super::checked::hex;
 use super::manifest::Manifest;
 use super::settings::{Settings, parse_options, parse_users, query_options, query_users};
 use crate::call::save_configuration;
@@ -35,7 +37,7 @@ impl Selection {
     /// Reads the settings of a backup. Fails if it lacks the selected ones.
     pub(crate) fn read(&self, manifest: &Manifest, store: &Store) -> Result<Settings, String> {
         let settings = match Settings::read(manifest, store) {
-            // A backup's data stays usable if the files with secrets have been removed.
+            // A backup's data stays usable if its other files have been removed.
             Err(_) if !self.users && !self.options => Settings::default(),
             settings => settings?,
         };
@@ -52,6 +54,7 @@ impl Selection {
     }
 
     /// Adds the password that an interrupted run may have given to the login's user on some nodes.
+    /// Only backups of earlier releases hold one.
     pub(crate) fn extend_access(&self, access: Access, backup: &Settings) -> Access {
         let password =
             users::saved_password(backup, access.user().as_bytes()).filter(|_| self.users);
@@ -128,7 +131,16 @@ impl Changes {
         };
         let nodes = try_join_all(changes.nodes.iter().map(query)).await?;
         if selection.users {
-            changes.users = users::plan(backup, &nodes, access, &mut changes.warnings);
+            let mut random = [0; 32];
+            getrandom::fill(&mut random).map_err(|error| error.to_string())?;
+            let spare = hex(Sha256::new_with_prefix(random));
+            changes.users = users::plan(
+                backup,
+                &nodes,
+                access,
+                spare.as_bytes(),
+                &mut changes.warnings,
+            )?;
         }
         if selection.options {
             changes.options = options::plan(backup, &nodes, &mut changes.warnings);
@@ -178,7 +190,7 @@ impl Changes {
             for error in self.execute(&stage, &mut clients).await {
                 // Another run cannot help if the target's version or build lacks the value.
                 match error.contains("must be one of") || error.contains("compiled with") {
-                    true => console.warn(&format!("An option is not restored. {error}")),
+                    true => console.unverified(&format!("An option is not restored. {error}")),
                     false => errors.push(error),
                 }
             }

@@ -4,6 +4,9 @@
 //! as. They keep their rights and their passwords, and gain the passwords of the backup. Every other
 //! user is replaced, but a user that replicas still log in as is replaced only after they have
 //! switched. In a managed cluster, replicas log in as `shoal-node`, and so can the tool.
+//!
+//! A backup has only the hashes of passwords. An open user is therefore closed only if the tool's own
+//! password proves that the operator can log in afterward, and replicas may get a new password.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +16,8 @@ use crate::remote::Access;
 
 const DEFAULT: &[u8] = b"default";
 
-/// Returns a password of the backup's user `name` that its options hold in clear text.
+/// Returns a password of the backup's user `name` that its options hold in clear text, as those of
+/// earlier releases do.
 pub(super) fn saved_password<'a>(backup: &'a Settings, name: &[u8]) -> Option<&'a [u8]> {
     let user = backup.users.get(name)?;
     let options = ["masterauth", "requirepass"].into_iter();
@@ -41,13 +45,15 @@ pub(super) fn omissions(backup: &Users, nodes: &[Users]) -> Vec<String> {
     warnings
 }
 
-/// Returns the stages that give `nodes` the users of `backup`.
+/// Returns the stages that give `nodes` the users of `backup`. `spare_password` is for the replicas,
+/// if they need a login and the backup's is unknown. Fails if a user would stay open.
 pub(super) fn plan(
     backup: &Settings,
     nodes: &[Settings],
     access: &Access,
+    spare_password: &[u8],
     warnings: &mut Vec<String>,
-) -> Vec<Stage> {
+) -> Result<Vec<Stage>, String> {
     let is_managed = nodes.iter().all(Settings::is_managed);
     let replicating = nodes.iter().filter(|_| !is_managed).map(replication_user);
     let replicating = replicating.collect();
@@ -56,17 +62,31 @@ pub(super) fn plan(
         .first()
         .is_some_and(|node| node.is_shared && is_managed);
     let nodes = if sharing { &nodes[..1] } else { nodes };
-    let planner = Planner {
+    let mut planner = Planner {
         backup,
         nodes,
         access,
         replicating,
     };
-    let switch = planner.replication_login();
-    let mut kept = BTreeSet::new();
-    if !(is_managed && access.has_node_login()) {
-        kept.insert(access.user().as_bytes());
+    let login = match is_managed && access.has_node_login() {
+        true => None,
+        false => Some(planner.login()?),
+    };
+    let switch = (planner.new_replication_user())
+        .map(|name| (name, planner.known_password(name).unwrap_or(spare_password)));
+    let mut completed = backup.clone();
+    if let Some((name, password)) = switch
+        && let Some(user) = completed.users.get_mut(name)
+        && !user.has_password(password)
+    {
+        user.rules.push(User::rule_for(password));
     }
+    let backup = &completed;
+    // No replica depends on the open user of a single server.
+    if switch.is_none() && nodes.len() == 1 && planner.must_close(DEFAULT) {
+        planner.replicating.remove(DEFAULT);
+    }
+    let mut kept = BTreeSet::from_iter(login);
     kept.extend(
         planner
             .replicating
@@ -74,23 +94,35 @@ pub(super) fn plan(
             .filter(|name| switch.is_none_or(|it| it.0 == **name)),
     );
 
+    let has_open_default =
+        |settings: &Settings| settings.users.get(DEFAULT).is_some_and(User::is_open);
+    let is_stricter = has_open_default(backup) && !nodes.iter().all(has_open_default);
     let (mut early, mut late, mut extended, mut closed) = (vec![], vec![], vec![], vec![]);
     for (name, saved) in &backup.users {
         let (name, shown) = (name.as_slice(), name.escape_ascii());
         let current = || nodes.iter().filter_map(|node| node.users.get(name));
         if kept.contains(name) {
             let is_replicating = planner.replicating.contains(name) && switch.is_none();
-            let can_close = !is_replicating && planner.known_password(name).is_some();
+            let can_close = !is_replicating && saved.has(b"on");
+            if !can_close && planner.must_close(name) {
+                return Err(format!(
+                    "The user {shown} would still need no password, because the replicas log in as \
+                     it, and the backup has no other login for them. Give them one with masteruser \
+                     and masterauth first. Nothing was changed"
+                ));
+            }
             extended.extend(planner.add_passwords(name, saved, false));
             if can_close {
                 closed.extend(planner.add_passwords(name, saved, true));
             }
-            warnings.extend(describe_kept(name, saved, current(), can_close));
-        } else if saved.is_open() && current().any(|user| !user.is_open()) {
+            warnings.extend(describe_kept(name, saved, current()));
+        } else if saved.is_open() && (is_stricter || current().any(|user| !user.is_open())) {
             warnings.push(format!(
                 "The user {shown} is not restored, because it would need no password"
             ));
-        } else if planner.replicating.contains(name) {
+        } else if planner.replicating.contains(name)
+            || (login.is_some() && name == access.user().as_bytes())
+        {
             late.extend(planner.replace(name, saved));
         } else {
             early.extend(planner.replace(name, saved));
@@ -109,6 +141,13 @@ pub(super) fn plan(
         format!("Add the backup's passwords to {}", names(&extended)),
         extended,
     );
+    if let Some(name) = login.filter(|name| *name != access.user().as_bytes()) {
+        let password = planner.known_password(name).unwrap_or_default();
+        add(
+            format!("Log in as {}", name.escape_ascii()),
+            planner.on_all("AUTH", &[b"AUTH", name, password]),
+        );
+    }
     if let Some((name, password)) = switch {
         let shown = name.escape_ascii();
         let needs: [&[&[u8]]; 3] = [&[b"PING"], &[b"REPLCONF"], &[b"PSYNC", b"?", b"-1"]];
@@ -132,8 +171,12 @@ pub(super) fn plan(
             password,
         ];
         let commands = planner.on_all("CONFIG SET masterauth", &args);
+        let origin = match password == spare_password {
+            true => "a new random",
+            false => "the backup's",
+        };
         add(
-            format!("Let replicas log in as {shown}, with the backup's password"),
+            format!("Let replicas log in as {shown}, with {origin} password"),
             commands,
         );
     }
@@ -141,7 +184,7 @@ pub(super) fn plan(
         "Reconnect the replicas, and set the ACL users {}",
         names(&late)
     );
-    if !late.is_empty() {
+    if !late.is_empty() && !is_managed {
         // A link stays logged in as its old user, which may lose its rights.
         let args: [&[u8]; 4] = [b"CLIENT", b"KILL", b"TYPE", b"replica"];
         late.splice(..0, planner.on_all("CLIENT KILL", &args));
@@ -158,7 +201,7 @@ pub(super) fn plan(
             planner.on_all("CONFIG SET masteruser", &args),
         );
     }
-    stages
+    Ok(stages)
 }
 
 struct Planner<'a> {
@@ -177,21 +220,53 @@ impl<'a> Planner<'a> {
         saved_password(self.backup, name).or_else(|| own.find(|it| user.has_password(it)))
     }
 
-    /// Returns the user and the password that replicas must switch to, so that the user that they now
-    /// log in as can be restored. Returns `None` if they need not switch, or cannot.
-    fn replication_login(&self) -> Option<(&'a [u8], &'a [u8])> {
-        let name = replication_user(self.backup);
-        self.backup.users.get(name).filter(|user| user.has(b"on"))?;
-        let password = self.known_password(name)?;
+    /// Returns whether the user `name` needs no password on a node, unlike in the backup.
+    fn must_close(&self, name: &[u8]) -> bool {
         let is_open = |node: &Settings| node.users.get(name).is_some_and(User::is_open);
-        let is_obstacle = |current: &&[u8]| match *current == name {
-            true => self.nodes.iter().any(is_open),
-            false => self.backup.users.contains_key(*current),
+        self.backup
+            .users
+            .get(name)
+            .is_some_and(|saved| !saved.is_open())
+            && self.nodes.iter().any(is_open)
+    }
+
+    /// Returns the user as which the tool is logged in at the end. If its own must be closed, that is
+    /// one of the backup's whose password is known.
+    fn login(&self) -> Result<&'a [u8], String> {
+        let own = self.access.user().as_bytes();
+        let admits = |name: &[u8]| {
+            self.backup
+                .users
+                .get(name)
+                .is_some_and(|user| user.has(b"on"))
+                && self.known_password(name).is_some()
         };
-        self.replicating
-            .iter()
-            .any(is_obstacle)
-            .then_some((name, password))
+        if !self.must_close(own) || admits(own) {
+            return Ok(own);
+        }
+        let mut users = self.backup.users.iter();
+        let administrator = users.find(|(name, user)| user.has(b"+@all") && admits(name));
+        administrator.map(|(name, _)| name.as_slice()).ok_or_else(|| {
+            "The target needs no password, and the backup has only the hashes of its passwords. Set \
+             REDISCLI_AUTH to the password of its default user or of another administrator, so that \
+             you can log in afterward. Nothing was changed"
+                .into()
+        })
+    }
+
+    /// Returns the user that replicas must switch to, so that the one that they now log in as can be
+    /// restored. Returns `None` if they need not switch, or cannot.
+    fn new_replication_user(&self) -> Option<&'a [u8]> {
+        let name = self.backup.option("masteruser").unwrap_or(DEFAULT);
+        let user = self.backup.users.get(name)?;
+        // A default user with few rights cannot have been that of any replicas.
+        let may_replicate = name != DEFAULT || user.has(b"+@all") || user.has(b"+psync");
+        let is_obstacle = |current: &&[u8]| match *current == name {
+            true => self.must_close(name),
+            false => may_replicate && self.backup.users.contains_key(*current),
+        };
+        let is_usable = user.has(b"on") && !user.is_open();
+        (is_usable && self.replicating.iter().any(is_obstacle)).then_some(name)
     }
 
     /// Returns the commands that replace a user on the nodes where it differs.
@@ -220,10 +295,7 @@ impl<'a> Planner<'a> {
                 None if !is_open => saved.rules.iter().collect(),
                 _ => Vec::new(),
             };
-            let password = self
-                .backup
-                .option("requirepass")
-                .filter(|it| saved.has_password(it));
+            let password = self.known_password(name);
             if rules.is_empty() {
                 continue;
             }
@@ -264,7 +336,6 @@ fn describe_kept<'a>(
     name: &[u8],
     saved: &User,
     current: impl Iterator<Item = &'a User>,
-    can_close: bool,
 ) -> Option<String> {
     let rights = |user: &User| {
         let rules = user
@@ -275,9 +346,6 @@ fn describe_kept<'a>(
     };
     let mut differences = BTreeSet::new();
     for user in current {
-        if user.is_open() && !saved.is_open() && !can_close {
-            differences.insert("needs no password");
-        }
         if user.hashes().any(|hash| !saved.has(hash)) {
             differences.insert("keeps its current password");
         }
@@ -341,15 +409,12 @@ fn list<'a>(names: impl Iterator<Item = &'a [u8]>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use sha2::{Digest, Sha256};
-
     use super::*;
-    use crate::backup::checked::hex;
     use crate::backup::settings::{parse_options, parse_users};
     use crate::remote::{Endpoint, Login};
 
     fn hash(password: &[u8]) -> String {
-        format!("#{}", hex(Sha256::new_with_prefix(password)))
+        String::from_utf8(User::rule_for(password)).unwrap()
     }
 
     /// Parses users and options that are separated by commas. `>x` stands for the hash of `x`.
@@ -413,18 +478,28 @@ mod tests {
     const LOCKED: &str = "user default on >old +@all, masterauth old";
     const SEPARATE: &str = "user default off -@all, user admin on >a +@all, user copy on >c +@all, \
         masteruser copy, masterauth c";
-    const BACKUPS: [&str; 6] = [
+    const BACKUPS: [&str; 8] = [
         "user default on nopass +@all, user app on >p +get",
         "user default on >new +@all, requirepass new, masterauth new",
         "user default on >new +@all, requirepass new",
         "user default on >unknown +get",
         "user default off -@all, user admin on >b +get, user copy on >d +@all, masteruser copy, masterauth d",
         "user default on >new +get, user sync on >s +@all, masteruser sync, masterauth s, requirepass new",
+        "user default on >new +@all",
+        "user default off -@all, user admin on >new +@all, user copy on >d +@all, masteruser copy",
     ];
 
     /// Restores `backup` to two nodes, checks all logins after each command, and returns a node and
     /// the warnings.
     fn restore(backup: &str, target: &str, url: &str) -> (Settings, Vec<String>) {
+        try_restore(backup, target, url).unwrap()
+    }
+
+    fn try_restore(
+        backup: &str,
+        target: &str,
+        url: &str,
+    ) -> Result<(Settings, Vec<String>), String> {
         let (saved, mut nodes) = (settings(backup), [settings(target), settings(target)]);
         let access = Login::default()
             .prepare(&url.parse::<Endpoint>().unwrap())
@@ -433,12 +508,16 @@ mod tests {
         let password = password.map(|it| String::from_utf8(it.to_vec()).unwrap());
         let access = access.with_other_password(password);
         let mut warnings = Vec::new();
-        let stages = plan(&saved, &nodes, &access, &mut warnings);
+        let stages = plan(&saved, &nodes, &access, b"spare", &mut warnings)?;
+        let mut user = access.user().as_bytes();
         for command in stages.iter().flat_map(|stage| &stage.commands) {
+            if command.args[0] == b"AUTH" {
+                user = &command.args[1];
+            }
             execute(&mut nodes[command.node], &command.args);
             let context = format!("{backup} -> {target}: {}", command.label);
             for primary in &nodes {
-                let user = Some(access.user().as_bytes());
+                let user = Some(user);
                 let mut passwords = access
                     .passwords()
                     .map(|it| Some(it.as_bytes()))
@@ -451,29 +530,37 @@ mod tests {
             }
         }
         let [node, _] = nodes;
-        (node, warnings)
+        Ok((node, warnings))
     }
 
     #[test]
     fn tool_and_replicas_can_log_in_after_every_command_of_a_restore_of_users() {
         let with_admin = format!("{OPEN}, user admin on >a +@all");
         for backup in BACKUPS {
-            restore(backup, OPEN, "redis://db");
+            for url in ["redis://db", "redis://new@db"] {
+                if let Ok((node, _)) = try_restore(backup, OPEN, url) {
+                    assert_eq!(node.users[DEFAULT].is_open(), backup == BACKUPS[0]);
+                }
+            }
             restore(backup, LOCKED, "redis://old@db");
             restore(backup, SEPARATE, "redis://admin:a@db");
-            restore(backup, &with_admin, "redis://admin:a@db");
+            if let Ok((node, _)) = try_restore(backup, &with_admin, "redis://admin:a@db") {
+                assert_eq!(node.users[DEFAULT].is_open(), backup == BACKUPS[0]);
+            }
         }
     }
 
     #[test]
-    fn open_target_gets_the_password_of_the_backup_or_a_warning() {
+    fn open_target_gets_the_password_of_the_backup_or_no_change() {
         let (node, warnings) = restore(BACKUPS[1], OPEN, "redis://db");
         assert!(admits(&node, None, Some(b"new")) && !admits(&node, None, None));
         assert_eq!((node.option("masteruser"), warnings.len()), (None, 0));
-        let (node, warnings) = restore(BACKUPS[3], OPEN, "redis://db");
-        assert!(admits(&node, None, None) && warnings[0].contains("needs no password"));
-        let (node, _) = restore(BACKUPS[3], OPEN, "redis://unknown@db");
-        assert!(!admits(&node, None, None));
+        for backup in &BACKUPS[6..] {
+            let error = try_restore(backup, OPEN, "redis://db").err().unwrap();
+            assert!(error.contains("REDISCLI_AUTH"), "{error}");
+            let (node, _) = restore(backup, OPEN, "redis://new@db");
+            assert!(!admits(&node, None, None));
+        }
     }
 
     #[test]
@@ -493,7 +580,8 @@ mod tests {
     #[test]
     fn restore_of_users_never_opens_a_protected_target() {
         for (target, url) in [(LOCKED, "redis://old@db"), (SEPARATE, "redis://admin:a@db")] {
-            let (node, warnings) = restore(BACKUPS[0], target, url);
+            let (node, warnings) = restore(&format!("{OPEN}, user x on nopass"), target, url);
+            assert!(!node.users.contains_key(&b"x"[..]));
             assert!(
                 !node.users[DEFAULT].is_open() && warnings[0].contains("user default"),
                 "{warnings:?}"
