@@ -3,6 +3,8 @@
 //! [`Comparison`] schedules the checks and counts the votes, the keyspace hashes the ranges, and
 //! `workflows/comparison.rs` acts on the results.
 
+use core::time::Duration;
+
 use bytes::Bytes;
 use shoal_keyspace::{Keyspace, RangeCursor};
 use shoal_replication::{
@@ -30,6 +32,9 @@ pub(crate) struct CopyComparison {
     last_equal: Option<(Instant, usize)>,
     /// The number of such cycles since the node started.
     equal_cycles: u64,
+    /// The most replicas that a standalone primary has had recently, and the last time that it had
+    /// them. No membership lists those that are disconnected.
+    recent_replicas: Option<(usize, Instant)>,
 }
 
 /// The kind of a difference between the copies.
@@ -84,12 +89,23 @@ impl CopyComparison {
         self.equal_cycles += 1;
     }
 
+    /// Records the number of connected replicas. A lower one counts only once it has lasted for
+    /// `patience`.
+    pub(crate) fn note_replicas(&mut self, count: usize, now: Instant, patience: Duration) {
+        let is_awaiting = (self.recent_replicas)
+            .is_some_and(|(most, seen_at)| count < most && now.since(seen_at) < patience);
+        if !is_awaiting {
+            self.recent_replicas = (count > 0).then_some((count, now));
+        }
+    }
+
     /// Ends the comparisons of a node that is no serving primary. Returns their last difference.
     pub(crate) fn stop(&mut self, is_disputed: bool) -> Option<Difference> {
         self.inherits_dispute = is_disputed;
         self.protocol.stop();
         self.free_cycle();
         self.last_equal = None;
+        self.recent_replicas = None;
         self.full_resyncs_at_dispute = None;
         self.difference.take()
     }
@@ -115,6 +131,9 @@ impl CopyComparison {
                 Some(Difference::Tie) => "tie",
             },
         };
+        if let Some((replicas, _)) = self.recent_replicas {
+            lines.extend(lines! { "comparison_expected_copies": replicas + 1 });
+        }
         if let Some((at, copies)) = self.last_equal {
             lines.extend(lines! {
                 "comparison_seconds_ago": now.since(at).as_secs(),

@@ -2,6 +2,8 @@
 //!
 //! A copy that is replaced, or that may be the correct one, is always set aside first.
 
+use core::time::Duration;
+
 use shoal_config::options;
 use shoal_replication::{
     ComparisonAnswer, ComparisonContext, ComparisonMessage, ComparisonStep, ManualKind, ReplicaKey,
@@ -15,6 +17,9 @@ use crate::data_plane::clients::{client_of, replica_name};
 use crate::data_plane::persistence::set_aside::{Cause, SetAside};
 use crate::data_plane::replication::comparison::Difference;
 use crate::data_plane::services::guard;
+
+/// The time for which a standalone primary expects a disconnected replica to return.
+const REPLICA_PATIENCE: Duration = Duration::from_secs(3600);
 
 /// Takes the next step of a primary's comparison, if one is due.
 pub(crate) fn advance_comparison(plane: &mut DataPlane) {
@@ -39,6 +44,10 @@ pub(crate) fn advance_comparison(plane: &mut DataPlane) {
     let copies = if is_running { count_copies(plane) } else { 0 };
     let context = ComparisonContext::new(&replicas, copies, interval);
     let now = plane.outbox.now.instant;
+    if !plane.env.settings.cluster_enabled {
+        let connected = count_copies(plane) - 1;
+        (plane.replication.comparison).note_replicas(connected, now, REPLICA_PATIENCE);
+    }
     let comparison = &mut plane.replication.comparison;
     match comparison.advance(now, context, &plane.keyspace) {
         Some(ComparisonStep::Check(id)) => {
