@@ -6,6 +6,7 @@ set -euo pipefail
 : "${NAME:?}" "${DOMAIN:?}" "${ARCHIVE:?}"
 role=$1
 idle=${TMPDIR:-/tmp}/idle
+followed=${TMPDIR:-/tmp}/followed
 if [ "$role" = ready ]; then
     [ ! -e "$idle" ] || exit 0
     exec 3<>/dev/tcp/127.0.0.1/9121 || exec 3<>/dev/tcp/::1/9121
@@ -44,6 +45,7 @@ follow() {
     while true; do
         if info=$(shoal call "$node" --node "$node" "${tls[@]}" INFO replication); then
             [[ $info = *' standby:1'* ]] || break
+            touch "$followed"
             shoal restore "$ARCHIVE" "$node" --follow "${options[@]}" &
             # Bash handles a signal during wait, but not during a command. Status 3 means that a
             # promotion or another follower has taken over.
@@ -52,8 +54,13 @@ follow() {
         sleep 2
         find_node
     done
-    touch "$idle"
-    echo "The cluster has been promoted, or has another follower. To remove this pod, set standby.enabled=false"
+    if [[ ${IS_INSTALL:-} = true && ! -e $followed ]]; then
+        echo "The cluster is no standby, so nothing is copied. If it has been promoted, set standby.enabled=false." \
+            "For a new standby, use another release name, or delete the old volume claims"
+    else
+        touch "$idle"
+        echo "The cluster has been promoted, or has another follower. To remove this pod, set standby.enabled=false"
+    fi
     while true; do sleep 2; done
 }
 

@@ -64,6 +64,9 @@ spec:
             - {name: XDG_STATE_HOME, value: /scratch}
             {{- include "shoal.addressVariables" $ | nindent 12 }}
             - {name: ARCHIVE, value: {{ $values.url | default "/volume/archive" | quote }}}
+            {{- if and (eq $role "standby") $.Release.IsInstall }}
+            - {name: IS_INSTALL, value: "true"}
+            {{- end }}
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             {{- include "shoal.secretVariable" (list $ "SHOAL_CLUSTER_SECRET" "cluster-secret") | nindent 12 }}
