@@ -71,7 +71,6 @@ fn doctor_reports_equal_copies_and_a_replica_that_is_then_repaired() {
 
     replicas[0].ok(&["DEBUG", "POPULATE", "1"]);
     expect_failure(compare(&primary), "has had other data than the majority");
-    // A standalone primary does not count the replica until it has reconnected.
     let report = wait_for("the repair", || {
         Some(compare(&primary)).filter(|run| run.0 && run.1.contains("3 copies of the data"))
     });
@@ -106,8 +105,8 @@ fn backup_of_copies_that_differ_is_marked_and_replaces_no_earlier_one() {
     expect_failure(back_up("1"), "may have wrong values");
     let disputed = backups().pop_last().unwrap();
     assert_eq!(backups().len(), 2);
-    let verified = expect_success(run_shoal(&["backup", "--verify", path_of(&home)]));
-    assert_contains!(verified, "may have wrong values");
+    let verify = shoal_command(&["backup", "--verify", path_of(&home)]);
+    expect_unverified(verify, "may have wrong values");
     let target = Server::start(&[]);
     let restore = [
         "restore",
@@ -115,11 +114,52 @@ fn backup_of_copies_that_differ_is_marked_and_replaces_no_earlier_one() {
         &target.address(),
         "--yes",
     ];
-    assert_contains!(expect_success(run_shoal(&restore)), "may have wrong values");
+    expect_unverified(shoal_command(&restore), "may have wrong values");
 
     primary.ok(&["CONFIG", "SET", "repl-compare-interval", "0"]);
     expect_success(back_up("2"));
     assert!(backups().is_superset(&good));
+}
+
+#[test]
+fn doctor_counts_a_disconnected_replica_of_a_standalone_primary() {
+    let primary = primary();
+    let [_staying, mut leaving] = [(); 2].map(|()| replica_of(&primary, &shoal()));
+    await_replicas(&primary, "2");
+    expect_success(compare(&primary));
+    leaving.kill();
+    (primary.client()).wait_for_text(&["INFO", "replication"], "connected_slaves:1");
+    expect_failure(compare(&primary), "only 2 of the 3 have taken part");
+}
+
+#[test]
+fn backup_without_a_comparison_is_unverified_and_replaces_no_earlier_one() {
+    let primary = primary();
+    let mut replica = replica_of(&primary, &shoal());
+    await_replicas(&primary, "1");
+    let (home, address) = (tempfile::tempdir().unwrap(), primary.address());
+    let args = ["backup", &address, path_of(&home), "--keep", "1", "--yes"];
+    let count = || home.path().read_dir().unwrap().count();
+    expect_success(run_shoal(&args));
+    replica.kill();
+    expect_unverified(shoal_command(&args), "were not compared");
+    assert_eq!(count(), 2);
+    let list = expect_success(run_shoal(&["backup", "--list", path_of(&home)]));
+    assert_eq!(list.matches("not verified").count(), 1, "{list}");
+    expect_success(run_shoal(&[&args[..], &["--accept-unverified"]].concat()));
+    assert_eq!(count(), 1);
+}
+
+#[test]
+#[ignore = "slow"]
+fn backup_whose_comparison_times_out_is_unverified() {
+    let primary = primary();
+    let replica = replica_of(&primary, &shoal());
+    await_replicas(&primary, "1");
+    replica.signal("STOP");
+    let home = tempfile::tempdir().unwrap();
+    let backup = shoal_command(&["backup", &primary.address(), path_of(&home), "--yes"]);
+    expect_unverified(backup, "were not compared");
 }
 
 #[test]

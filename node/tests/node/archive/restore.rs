@@ -185,7 +185,7 @@ fn contradictory_or_invalid_arguments_are_rejected() {
         ("--follow --match a", "cannot be used with"),
         ("--match a", "--until <TIME>"),
         ("--force", "--promote"),
-        ("--accept-loss", "--until <TIME>"),
+        ("--accept-loss", "For an archive, add --until"),
         ("--promote --accept-loss", "cannot be used with"),
         ("--until latest", "no archive"),
     ] {

@@ -4,7 +4,8 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::path::PathBuf;
 
 use super::*;
-use crate::harness::{REDIS_7, Server, mode_of, path_of};
+use crate::comparison::expect_unverified;
+use crate::harness::{REDIS_7, Server, mode_of, path_of, shoal_command};
 
 const LIBRARY: &str = "#!lua name=lib\nredis.register_function('one', function() return 1 end)";
 
@@ -246,9 +247,9 @@ fn backup_needs_only_the_documented_rights() {
     let dir = tempfile::tempdir().unwrap();
     let url = format!("redis://backup:secret@{}", node.address());
     let dir = path_of(&dir);
-    let output = execute(&["backup", &url, dir]);
-    assert_contains!(output, "Warning: The backup has no ACL users");
-    assert_contains!(output, "Warning: The backup has no options");
+    let partial = shoal_command(&["backup", &url, &format!("{dir}/partial"), "--yes"]);
+    expect_unverified(partial, "The backup has no ACL users");
+    execute(&["backup", &url, dir, "--skip-settings"]);
     assert_fails(
         &["restore", dir, &node.address(), "--users"],
         "has no users",
@@ -346,7 +347,64 @@ fn backup_with_keep_deletes_only_the_old_backups_of_its_source() {
     );
     let newest = format!(" is {}", dirs[3].display());
     assert_fails(&["restore", path_of(&home), &other.address()], &newest);
-    execute(&["restore", dirs[3].to_str().unwrap(), &other.address()]);
+    let restore = ["restore", dirs[3].to_str().unwrap(), &other.address()];
+    assert_fails(&restore, "Another cluster or server became the source");
+    assert_contains!(
+        run(&["backup", "--list", path_of(&home)]).1,
+        "from another source"
+    );
+
+    // Both sources are alive, and only share the directory.
+    back_up(&other);
+    execute(&[
+        "restore",
+        back_up(&node).to_str().unwrap(),
+        &other.address(),
+    ]);
+}
+
+#[test]
+fn backups_from_after_a_loss_are_marked_and_not_restored_by_default() {
+    let mut source = Server::start(&["--repl-diskless-sync-delay", "0", "--save", ""]);
+    let (target, home) = (Server::start(&[]), tempfile::tempdir().unwrap());
+    let back_up = |source: &Server| {
+        let output = execute(&["backup", &source.address(), path_of(&home), "--keep", "2"]);
+        PathBuf::from(output.trim_end().rsplit(" to ").next().unwrap())
+    };
+    let restore = |dir: &Path, more: &[&str]| {
+        let args = [
+            "restore",
+            dir.to_str().unwrap(),
+            &target.address(),
+            "--replace",
+            "--yes",
+        ];
+        run(&[&args, more].concat())
+    };
+    source.ok(&words("MSET a 1 b 1 c 1"));
+    let good = back_up(&source);
+    source.kill();
+    source.restart();
+    source.ok(&words("SET new 1"));
+    let [_, earlier, newest] = [(); 3].map(|()| back_up(&source));
+
+    // An earlier release records no history.
+    let path = earlier.join("manifest.json");
+    let mut manifest: Value = std::fs::read_to_string(&path).unwrap().parse().unwrap();
+    manifest.as_object_mut().unwrap().remove("history").unwrap();
+    std::fs::write(path, manifest.to_string()).unwrap();
+    let name = good.file_name().unwrap().to_str().unwrap();
+    for dir in [&earlier, &newest] {
+        let reason = format!("lost data after the backup {name}");
+        crate::harness::expect_failure(restore(dir, &[]), &reason);
+    }
+    assert_eq!(target.text(&["DBSIZE"]), "0");
+    let (_, list) = run(&["backup", "--list", path_of(&home)]);
+    assert_eq!(list.matches("after a loss").count(), 2, "{list}");
+    assert!(restore(&good, &[]).0 && restore(&newest, &["--accept-loss"]).0);
+
+    std::fs::remove_dir_all(good).unwrap();
+    assert!(restore(&back_up(&source), &[]).0);
 }
 
 #[test]
@@ -466,16 +524,15 @@ fn backup_that_cannot_be_written_names_the_file_and_prunes_nothing() {
 
 #[test]
 #[ignore = "needs redis-server"]
-fn option_keyword_that_the_target_lacks_is_skipped_with_a_warning() {
+fn option_keyword_that_the_target_lacks_is_skipped_and_unverified() {
     let (source, dir) = (Server::start(&[]), tempfile::tempdir().unwrap());
     let target = Server::start_program(REDIS_7.require(), &[]);
     let [from, to] = [source.port, target.port].map(|port| port.to_string());
     let dir = path_of(&dir);
     source.ok(&["CONFIG", "SET", "hz", "17"]);
     execute(&["backup", &from, dir]);
-    let output = execute(&["restore", dir, &to, "--options"]);
-    assert_contains!(output, "An option is not restored");
-    assert_contains!(output, "propagation-error-behavior");
+    let restore = shoal_command(&["restore", dir, &to, "--options", "--yes"]);
+    expect_unverified(restore, "CONFIG SET propagation-error-behavior");
     assert_eq!(target.client().text(&["CONFIG", "GET", "hz"]), "hz 17");
 }
 

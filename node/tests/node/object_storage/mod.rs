@@ -89,7 +89,8 @@ fn keep_deletes_only_the_old_backups_of_its_source_beyond_the_first_page() {
             let output = expect_success(run(s3, &args, &[("AWS_ENDPOINT_URL", &url)]));
             output.trim_end().rsplit(' ').next().unwrap().to_owned()
         });
-        let restore = |it: &String| run(s3, &["restore", it, &other.address()], &[]);
+        let restore =
+            |it: &String| run(s3, &["restore", it, &other.address(), "--accept-loss"], &[]);
         assert_eq!(
             locations.each_ref().map(|it| restore(it).0),
             [true, false, true, true]

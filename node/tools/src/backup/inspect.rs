@@ -7,7 +7,7 @@ use serde_json::json;
 use shoal_platform::error_text;
 
 use super::copies::DISPUTED;
-use super::manifest::{FILE_NAME, Manifest};
+use super::manifest::{FILE_NAME, History, Manifest};
 use super::retention;
 use crate::archive;
 use crate::console::Console;
@@ -84,14 +84,31 @@ fn has_manifest(dir: &Store) -> io::Result<bool> {
 }
 
 fn list(dir: &Store, manifest: &Manifest, console: &Console) {
+    let history = History::of(dir, manifest);
     let (dir, time, shards) = (
         dir.to_string(),
         &manifest.created,
         manifest.shards.len() as u64,
     );
     let bytes = manifest.files().map(|it| it.1).fold(0, u64::saturating_add);
-    let event =
+    let mut event =
         json!({"event": "backup", "dir": dir, "time": time, "shards": shards, "bytes": bytes});
+    let mut marks = String::new();
+    match history {
+        History::Continuous => {}
+        History::AfterLoss(name) => {
+            event["after_loss"] = name.into();
+            marks += ", after a loss of data";
+        }
+        History::AfterOtherSource(name) => {
+            event["after_other_source"] = name.into();
+            marks += ", from another source";
+        }
+    }
+    if !manifest.is_trusted() {
+        event["unverified"] = true.into();
+        marks += ", not verified";
+    }
     let (time, shards, size) = (
         time.escape_debug(),
         plural(shards, "shard", "shards"),
@@ -99,7 +116,7 @@ fn list(dir: &Store, manifest: &Manifest, console: &Console) {
     );
     console.emit(
         event,
-        &format!("Backup      {time}, {shards} ({size}) in {dir}"),
+        &format!("Backup      {time}, {shards} ({size}){marks} in {dir}"),
     );
 }
 
@@ -108,7 +125,7 @@ fn verify(dir: &Store, manifest: &Manifest, console: &Console) -> Result<(), Str
         attachment.read(dir)?;
     }
     if manifest.disputed {
-        console.warn(&format!("{dir}: {DISPUTED}"));
+        console.unverified(&format!("{dir}: {DISPUTED}"));
     }
     let (keys, time) = (count_keys(manifest.shard_files(dir)?)?, &manifest.created);
     let event = json!({"event": "verified", "dir": dir.to_string(), "time": time, "keys": keys});

@@ -39,6 +39,23 @@ pub(crate) struct Manifest {
     /// Whether the copies of a shard differed, and no majority confirmed the saved one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) disputed: bool,
+    /// Whether the backup was not verified, and the operator had not accepted that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) unverified: bool,
+    /// Missing in backups without `--keep`, and in those of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) history: Option<History>,
+}
+
+/// The relation of a backup to the earlier ones in its directory.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum History {
+    Continuous,
+    /// The source has lost data since the backup of this name.
+    AfterLoss(String),
+    /// This source has taken the place of the one in the backup of this name.
+    AfterOtherSource(String),
 }
 
 /// The identity of the cluster or the server that was saved.
@@ -129,7 +146,18 @@ impl Manifest {
             options: None,
             empty: false,
             disputed: false,
+            unverified: false,
+            history: None,
         }
+    }
+
+    /// Returns whether this backup can stand in for an earlier one.
+    pub(super) const fn is_trusted(&self) -> bool {
+        !self.disputed && !self.unverified
+    }
+
+    pub(super) fn has_origin(&self, origin: &Origin) -> bool {
+        self.origin.as_ref().is_some_and(|own| own.is_same(origin))
     }
 
     /// Returns the name and the size of each file other than the manifest.

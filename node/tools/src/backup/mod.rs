@@ -5,6 +5,7 @@ pub(crate) mod checked;
 pub(crate) mod copies;
 mod destination;
 mod download;
+mod history;
 mod inspect;
 mod loss;
 pub(crate) mod manifest;
@@ -29,7 +30,7 @@ use shoal_slots::{NodeId, SlotSet};
 use tokio::time::Instant;
 
 use crate::archive::{self, MetricsOptions, Session};
-use crate::console::{Console, ConsoleOptions, PlanStep};
+use crate::console::{Console, ConsoleOptions, PlanStep, Verification};
 use crate::remote::sentinels::{Lookup, SentinelOptions};
 use crate::remote::{
     Access, Address, Client, Deployment, Endpoints, Login, bypass_proxy, may_retry,
@@ -37,8 +38,9 @@ use crate::remote::{
 use crate::store::Store;
 use crate::terminal::{interruptible, options, plural};
 use destination::{Destination, check_unused};
+use history::Series;
 use inspect::Mode;
-use manifest::{KeyCount, Manifest, Origin, Shard};
+use manifest::{History, KeyCount, Manifest, Origin, Shard};
 use retention::Outcome;
 
 /// The longest wait for a replica to receive the writes from before the backup.
@@ -69,6 +71,9 @@ pub(crate) struct Options {
     /// source there, so that this many remain.
     #[arg(long, value_name = "COUNT")]
     keep: Option<NonZeroUsize>,
+    /// Save only the keys and functions, without the ACL users and options.
+    #[arg(long, conflicts_with_all = ["follow", "inspection"])]
+    skip_settings: bool,
     /// Keep a continuous archive in DEST, which can be restored to any second. Runs until stopped.
     #[arg(long, conflicts_with = "keep")]
     follow: bool,
@@ -92,6 +97,8 @@ pub(crate) struct Options {
     #[command(flatten)]
     console: ConsoleOptions,
     #[command(flatten)]
+    verification: Verification,
+    #[command(flatten)]
     login: Login,
     #[command(flatten)]
     sentinel: SentinelOptions,
@@ -108,6 +115,8 @@ struct Part {
     is_from_replica: bool,
     /// The number of nodes that could be `source`.
     copies: u64,
+    /// Whether the cluster lists any replica of the shard, even one that is down.
+    has_replicas: bool,
     /// The replication offset that `source` must reach first, if it is not `primary`.
     offset: Option<u64>,
     slots: SlotSet,
@@ -127,7 +136,8 @@ impl Part {
 
 pub(crate) fn main() -> ExitCode {
     let options: Options = options();
-    (options.console).run(async |console| back_up(&options, console).await)
+    let console = options.console.verifying(options.verification);
+    console.run(async |console| back_up(&options, console).await)
 }
 
 async fn back_up(options: &Options, console: &Console) -> Result<String, String> {
@@ -179,6 +189,7 @@ async fn back_up(options: &Options, console: &Console) -> Result<String, String>
     };
     let planned = Deployment::find(&access, node).await?;
     let mut steps = steps(&parts(&planned)?, &dir);
+    steps.extend(settings_step(options));
     let pruning = options.keep.map(|keep| {
         let text = format!("Delete all but the newest {keep} of this source's backups in {parent}");
         (keep, PlanStep::new("prune", text))
@@ -188,8 +199,17 @@ async fn back_up(options: &Options, console: &Console) -> Result<String, String>
         return Ok(ending);
     }
     let stopped = "Stopped. The backup is incomplete; run the same command again";
-    let (summary, saved) =
-        interruptible(stopped, save_all(&access, node, options, &dir, console)).await?;
+    let series = match options.keep {
+        Some(_) => Some(Series::before(&parent, &name)?),
+        None => None,
+    };
+    let saving = save_all(&access, node, options, &dir, series.as_ref(), console);
+    let (summary, saved) = interruptible(stopped, saving).await?;
+    if let Some(text) = (saved.history.as_ref()).and_then(History::describe) {
+        console.warn(&format!(
+            "{text}. Until you delete that backup, a restore of any later one needs --accept-loss"
+        ));
+    }
     if saved.disputed {
         return Err(format!(
             "{summary}. {}. No earlier backup was deleted. Run 'shoal doctor'",
@@ -197,6 +217,9 @@ async fn back_up(options: &Options, console: &Console) -> Result<String, String>
         ));
     }
     if let Some((keep, step)) = pruning {
+        if saved.unverified {
+            return Ok(format!("No earlier backup was deleted. {summary}"));
+        }
         console.begin(&step);
         let report = |dir: &Store, outcome| match outcome {
             Outcome::Deleted => console.emit(
@@ -221,12 +244,14 @@ async fn back_up(options: &Options, console: &Console) -> Result<String, String>
     Ok(summary)
 }
 
-/// Writes a complete backup to `dir`. Returns a summary and the manifest.
+/// Writes a complete backup to `dir`, which may continue a `series`. Returns a summary and the
+/// manifest.
 async fn save_all(
     access: &Access,
     node: &Address,
     options: &Options,
     dir: &Store,
+    series: Option<&Series>,
     console: &Console,
 ) -> Result<(String, Manifest), String> {
     let destination = Destination::open(dir, options.keep.is_some())?;
@@ -237,9 +262,9 @@ async fn save_all(
         .iter_mut()
         .map(|part| copies::check(access, part, console));
     let is_disputed = join_all(checks).await.contains(&true);
-    let mut steps = steps(&parts, dir);
-    let settings_step = steps.pop();
-    steps.iter().for_each(|step| console.begin(step));
+    steps(&parts, dir)
+        .iter()
+        .for_each(|step| console.begin(step));
     let total = || parts.iter().map(|part| part.received.get()).sum::<u64>();
     let report = || {
         let text = format!("{} received", HumanBytes(total()));
@@ -269,9 +294,13 @@ async fn save_all(
     let is_empty = |parts: &[Part]| parts.iter().all(|it| it.count.keys == 0);
     manifest.empty = is_empty(&parts) || is_empty(&after);
     manifest.disputed = is_disputed;
-    settings_step.inspect(|step| console.begin(step));
-    let primaries = Vec::from_iter(after.into_iter().map(|part| part.primary));
-    settings::save(access, &primaries, &destination, &mut manifest, console).await?;
+    manifest.history = series.map(|series| series.history_of(&manifest));
+    if let Some(step) = settings_step(options) {
+        console.begin(&step);
+        let primaries = Vec::from_iter(after.into_iter().map(|part| part.primary));
+        settings::save(access, &primaries, &destination, &mut manifest, console).await?;
+    }
+    manifest.unverified = console.lacks_verification();
     destination.complete(&manifest)?;
     let (count, size) = (
         plural(parts.len() as u64, "shard", "shards"),
@@ -309,6 +338,7 @@ fn parts(deployment: &Deployment) -> Result<Vec<Part>, String> {
             source_id: None,
             is_from_replica: deployment.is_replica(),
             copies: 1,
+            has_replicas: false,
             offset: None,
             slots: SlotSet::full(),
             count: KeyCount {
@@ -354,6 +384,7 @@ fn cluster_parts(cluster: &Cluster) -> Result<Vec<Part>, String> {
             source_id: Some(replica.unwrap_or(primary).id),
             is_from_replica: replica.is_some(),
             copies: 1 + replicas.len() as u64,
+            has_replicas: cluster.replicas_of(primary.id).next().is_some(),
             offset: replica.map(|_| primary.offset()),
             slots: primary.slots.clone(),
             count: KeyCount {
@@ -373,7 +404,7 @@ fn cluster_parts(cluster: &Cluster) -> Result<Vec<Part>, String> {
     }
 }
 
-/// Returns one step per shard, and a last one for the users and the options.
+/// Returns one step per shard.
 fn steps(parts: &[Part], dir: &Store) -> Vec<PlanStep> {
     let step = |part: &Part| {
         let role = if part.is_from_replica {
@@ -389,8 +420,12 @@ fn steps(parts: &[Part], dir: &Store) -> Vec<PlanStep> {
             .with("node", &part.source)
             .with("slots", &part.slots)
     };
-    let settings = PlanStep::new("save-settings", "Save the ACL users and the options");
-    parts.iter().map(step).chain([settings]).collect()
+    parts.iter().map(step).collect()
+}
+
+fn settings_step(options: &Options) -> Option<PlanStep> {
+    let step = PlanStep::new("save-settings", "Save the ACL users and the options");
+    (!options.skip_settings).then_some(step)
 }
 
 async fn save(

@@ -41,7 +41,7 @@ pub(super) fn name(time: Timestamp) -> String {
     time.strftime(NAME_FORMAT).to_string()
 }
 
-fn is_name(text: &str) -> bool {
+pub(super) fn is_name(text: &str) -> bool {
     let time = DateTime::strptime(NAME_FORMAT, text);
     time.is_ok_and(|time| time.strftime(NAME_FORMAT).to_string() == text)
 }
@@ -68,6 +68,23 @@ pub(crate) fn newest(parent: &Store) -> Option<Store> {
     dirs.rfind(|dir| Manifest::read(dir).is_ok())
 }
 
+/// Returns the complete backups in `parent` that began before the backup `name`, oldest first.
+pub(super) fn complete_before(parent: &Store, name: &str) -> io::Result<Vec<(String, Backup)>> {
+    let mut names = names(parent)?;
+    names.retain(|earlier| earlier.as_str() < name);
+    let mut backups = Vec::new();
+    if !names.is_empty() {
+        let opened = Parent::open(parent)?;
+        for name in names {
+            let backup = opened
+                .find(&name)?
+                .filter(|backup| !backup.is_being_deleted);
+            backups.extend(backup.map(|backup| (name, backup)));
+        }
+    }
+    Ok(backups)
+}
+
 /// Deletes the backups in `parent` that have the origin of the complete backup `newest`, so that it
 /// and `keep - 1` earlier ones remain. The last backup before each loss of data also remains, and so
 /// does the newest backup with keys, because a source may have been flushed by mistake.
@@ -81,7 +98,13 @@ pub(super) fn prune(
     let Some(origin) = &manifest.origin else {
         return Ok(());
     };
-    let listed = Parent::open(parent).and_then(|it| Ok((it, names(parent)?)));
+    let listed = Parent::open(parent).and_then(|opened| {
+        // The new directory must survive a power loss before an old one is deleted.
+        if let Parent::Directory(dir) = &opened {
+            dir.sync_all()?;
+        }
+        Ok((opened, names(parent)?))
+    });
     let (opened, mut names) =
         listed.map_err(|error| format!("{parent}: {}", error_text(&error)))?;
     names.retain(|name| name.as_str() < newest);
@@ -93,7 +116,8 @@ pub(super) fn prune(
     let mut are_all_empty = manifest.empty;
     for name in names.iter().rev() {
         let failed = |error| parent.describe(name, &error);
-        let Some(backup) = opened.find(name, origin).map_err(failed)? else {
+        let found = opened.find(name).map_err(failed)?;
+        let Some(backup) = found.filter(|backup| backup.manifest.has_origin(origin)) else {
             continue;
         };
         if backup.is_being_deleted {
@@ -112,8 +136,7 @@ pub(super) fn prune(
         } else if newer_count >= keep.get() && !is_newest_with_keys {
             surplus.push(name);
         }
-        // A disputed backup cannot stand in for an earlier one.
-        if !backup.manifest.disputed {
+        if backup.manifest.is_trusted() {
             newer_count += 1;
             are_all_empty &= backup.manifest.empty;
             successor = Some(backup.manifest);
@@ -174,44 +197,42 @@ enum Parent<'a> {
 
 impl<'a> Parent<'a> {
     fn open(store: &'a Store) -> io::Result<Self> {
-        let path = match store {
-            Store::Directory(directory) => &directory.0,
-            Store::S3(prefix) => return Ok(Self::S3(prefix)),
-        };
-        let dir = File::open(path)?;
-        // The new directory must survive a power loss before an old one is deleted.
-        dir.sync_all()?;
-        Ok(Self::Directory(dir))
+        Ok(match store {
+            Store::Directory(directory) => Self::Directory(File::open(&directory.0)?),
+            Store::S3(prefix) => Self::S3(prefix),
+        })
     }
 
-    /// Returns `None` unless the entry `name` is a [`Backup`] of `origin`.
-    fn find(&self, name: &str, origin: &Origin) -> io::Result<Option<Backup>> {
+    /// Returns `None` unless the entry `name` is a [`Backup`].
+    fn find(&self, name: &str) -> io::Result<Option<Backup>> {
         Ok(match self {
-            Self::Directory(dir) => LocalBackup::open(dir, name, origin).map(|local| local.backup),
-            Self::S3(prefix) => S3Backup::open(prefix.join(name), origin)?.map(|s3| s3.backup),
+            Self::Directory(dir) => LocalBackup::open(dir, name).map(|local| local.backup),
+            Self::S3(prefix) => S3Backup::open(prefix.join(name))?.map(|s3| s3.backup),
         })
     }
 
     /// Deletes a backup of `origin`. Returns `false` if another process has deleted or marked it, or
     /// is using it.
     fn delete(&self, name: &str, origin: &Origin) -> io::Result<bool> {
+        let may_delete =
+            |backup: &Backup| backup.manifest.has_origin(origin) && !backup.is_before_loss;
         match self {
-            Self::Directory(dir) => LocalBackup::open(dir, name, origin)
-                .filter(|local| !local.backup.is_before_loss)
+            Self::Directory(dir) => LocalBackup::open(dir, name)
+                .filter(|local| may_delete(&local.backup))
                 .map_or(Ok(false), |local| local.delete(dir, name)),
-            Self::S3(prefix) => S3Backup::open(prefix.join(name), origin)?
-                .filter(|s3| !s3.backup.is_before_loss)
+            Self::S3(prefix) => S3Backup::open(prefix.join(name))?
+                .filter(|s3| may_delete(&s3.backup))
                 .map_or(Ok(false), |s3| s3.delete().map(|()| true)),
         }
     }
 }
 
 /// A backup that is complete, or whose deletion has begun.
-struct Backup {
-    manifest: Manifest,
+pub(super) struct Backup {
+    pub(super) manifest: Manifest,
     is_being_deleted: bool,
     /// Whether it has the file [`BEFORE_LOSS`].
-    is_before_loss: bool,
+    pub(super) is_before_loss: bool,
 }
 
 struct S3Backup {
@@ -221,8 +242,8 @@ struct S3Backup {
 }
 
 impl S3Backup {
-    /// Returns `None` unless `prefix` holds a backup of `origin`.
-    fn open(prefix: Prefix, origin: &Origin) -> io::Result<Option<Self>> {
+    /// Returns `None` unless `prefix` holds a backup.
+    fn open(prefix: Prefix) -> io::Result<Option<Self>> {
         let sizes = BTreeMap::from_iter(prefix.list("", "", usize::MAX)?);
         let store = Store::S3(prefix);
         let is_being_deleted = !sizes.contains_key(FILE_NAME);
@@ -238,9 +259,8 @@ impl S3Backup {
         let is_intact = |(name, len): (&str, u64)| {
             is_plain_name(name) && sizes.get(name).map_or(is_being_deleted, |it| *it == len)
         };
-        let manifest = Manifest::parse(&mut &manifest_text[..])
-            .filter(|it| it.origin.as_ref().is_some_and(|it| it.is_same(origin)))
-            .filter(|it| it.files().all(is_intact));
+        let manifest =
+            Manifest::parse(&mut &manifest_text[..]).filter(|it| it.files().all(is_intact));
         Ok(manifest.map(|manifest| Self {
             store,
             manifest_text,
@@ -270,8 +290,8 @@ struct LocalBackup {
 }
 
 impl LocalBackup {
-    /// Returns `None` unless the entry `name` of `parent` is a backup of `origin`.
-    fn open(parent: &File, name: &str, origin: &Origin) -> Option<Self> {
+    /// Returns `None` unless the entry `name` of `parent` is a backup.
+    fn open(parent: &File, name: &str) -> Option<Self> {
         let open = |dir: &File, name: &str, flags| {
             // Opening a FIFO would otherwise block.
             let flags = flags | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
@@ -293,14 +313,14 @@ impl LocalBackup {
                     Err(error) => error == Errno::NOENT && is_being_deleted,
                 }
         };
-        let is_own = manifest.origin.as_ref()?.is_same(origin) && manifest.files().all(is_intact);
+        let has_all_files = manifest.files().all(is_intact);
         let mark = statat(&dir, BEFORE_LOSS, AtFlags::SYMLINK_NOFOLLOW);
         let backup = Backup {
             manifest,
             is_being_deleted,
             is_before_loss: !matches!(mark, Err(Errno::NOENT)),
         };
-        is_own.then_some(Self { dir, backup })
+        has_all_files.then_some(Self { dir, backup })
     }
 
     /// Deletes the backup's files, and its directory if that is then empty. Returns `false` if

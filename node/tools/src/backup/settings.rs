@@ -92,7 +92,7 @@ impl User {
 }
 
 /// Saves the users and the options of the first of `primaries`, and lists their files in `manifest`.
-/// A command that the node refuses causes only a warning.
+/// A command that the node refuses leaves the backup without that file, and unverified.
 pub(super) async fn save(
     access: &Access,
     primaries: &[Address],
@@ -121,8 +121,9 @@ pub(super) async fn save(
             }
             Err(Failure::Refused(error)) => {
                 let error = error.replace(char::is_control, "?");
-                console.warn(&format!(
-                    "The backup has no {what}, which need {rights} ({node}: {error})"
+                console.unverified(&format!(
+                    "The backup has no {what}, which need {rights} ({node}: {error}). To save only \
+                     the data, add --skip-settings"
                 ));
                 Ok(None)
             }
@@ -141,7 +142,7 @@ pub(super) async fn save(
     let query = async |other| query_users(&mut Client::connect(access, other).await?).await;
     for (other, text) in others.iter().zip(join_all(others.iter().map(query)).await) {
         if text.is_ok_and(|text| !parse_users(&text).keys().eq(saved.keys())) {
-            console.warn(&format!(
+            console.unverified(&format!(
                 "{other} has other ACL users than {node}, whose users are saved. Run 'shoal doctor'"
             ));
         }

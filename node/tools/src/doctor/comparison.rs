@@ -26,27 +26,32 @@ pub(super) async fn run(watcher: &Watcher, progress: impl Fn(&str)) -> Vec<Outco
         .iter()
         .filter(|node| node.role == Role::Primary && (copies(node) > 1 || !node.slots.is_empty()));
     let outcomes = primaries.map(async |node| {
-        let equal = compare(&watcher.access, &node.address, || progress(&node.address)).await;
-        let all = copies(node);
+        let address = &node.address;
         Outcome {
-            primary: node.address.clone(),
-            copies: equal.and_then(|equal| match equal < all {
-                true => Err(format!("only {equal} of the {all} have taken part")),
-                false => Ok(equal),
-            }),
+            primary: address.clone(),
+            copies: compare(&watcher.access, address, copies(node), || progress(address)).await,
         }
     });
     join_all(outcomes).await
 }
 
-async fn compare(access: &Access, primary: &str, progress: impl Fn()) -> Result<u64, String> {
+/// Returns the number of equal copies, which is at least `listed`.
+async fn compare(
+    access: &Access,
+    primary: &str,
+    listed: u64,
+    progress: impl Fn(),
+) -> Result<u64, String> {
     let address: Address = primary.parse()?;
     let comparison = async {
         let mut client = Client::connect(access, &address).await?;
         Comparison::run(&mut client, progress).await
     };
     match comparison.await.map_err(|failure| failure.to_string())? {
-        Comparison::Equal(copies) => Ok(copies),
+        Comparison::Equal { copies, expected } => match listed.max(expected) {
+            all if copies < all => Err(format!("only {copies} of the {all} have taken part")),
+            _ => Ok(copies),
+        },
         Comparison::Undecided => Err("its replicas have changed, or have declined".into()),
         Comparison::ReplicaDiffers | Comparison::Disputed => Err("they differ".into()),
     }

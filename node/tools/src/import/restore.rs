@@ -18,7 +18,7 @@ use super::{Conflicts, STOPPED};
 use crate::archive::{self, MetricsOptions, Session, Until, standby};
 use crate::backup::apply::{Changes, Selection};
 use crate::backup::copies::DISPUTED;
-use crate::backup::manifest::Manifest;
+use crate::backup::manifest::{History, Manifest};
 use crate::backup::retention;
 use crate::console::{Console, ConsoleOptions, PlanStep, Verification};
 use crate::remote::{Access, Address, Deployment, Endpoints, Login};
@@ -43,6 +43,10 @@ pub(crate) struct Options {
     /// Apply only --users or --options, and copy no keys or functions.
     #[arg(long, requires = "settings")]
     skip_data: bool,
+    /// If the source has lost its data, restore a backup from after the loss, take the newest state
+    /// with --until latest, or delete the standby's keys too with --follow.
+    #[arg(long, conflicts_with = "promote")]
+    accept_loss: bool,
     #[command(flatten)]
     console: ConsoleOptions,
     #[command(flatten)]
@@ -79,10 +83,6 @@ struct ArchiveOptions {
     /// Keep a standby current. Its nodes need the option 'standby yes'.
     #[arg(long, conflicts_with_all = ["replace", "keep", "map_database"])]
     follow: bool,
-    /// If the source has lost its data, take the state after the loss with --until latest, or delete
-    /// the standby's keys too with --follow.
-    #[arg(long, requires = "mode", conflicts_with = "promote")]
-    accept_loss: bool,
     /// Apply the rest of the archive to a standby, and open it for writes.
     #[arg(long, conflicts_with_all = ["replace", "keep", "map_database"])]
     promote: bool,
@@ -118,7 +118,7 @@ pub(crate) fn main() -> ExitCode {
                 let scope = archive::restore::Scope {
                     until,
                     allows_stale: mode.allow_stale,
-                    accepts_loss: mode.accept_loss,
+                    accepts_loss: options.accept_loss,
                     before_flush: mode.before_flush,
                     patterns: &mode.patterns,
                     databases: options.conflicts.database_map()?,
@@ -130,7 +130,7 @@ pub(crate) fn main() -> ExitCode {
             None if mode.follow => {
                 let session = session()?;
                 let mut config = standby::config(&session, others);
-                config.accepts_loss = mode.accept_loss;
+                config.accepts_loss = options.accept_loss;
                 config.compare_interval = mode.compare_interval.unwrap_or(config.compare_interval);
                 standby::follow(&session, config, &mode.metrics, &exit_code).await
             }
@@ -158,6 +158,15 @@ async fn restore(
     let _lock = dir.inspect(|handle| drop(handle.try_lock_shared()));
     // The newest backup is only named, because it can be of another source, or from after a loss.
     let manifest = Manifest::read_or_suggest(store, || retention::newest(store))?;
+    if !options.skip_data
+        && !options.accept_loss
+        && let Some(text) = History::of(store, &manifest).describe()
+    {
+        return Err(format!(
+            "{text}. Restore that backup, which is in the same directory as this one, or add \
+             --accept-loss\nNothing was changed"
+        ));
+    }
     let settings = options.selection.read(&manifest, store)?;
     let access = options.selection.extend_access(access, &settings);
     let deployment = Deployment::find(&access, address).await?;
@@ -212,6 +221,9 @@ async fn restore(
     if let Some(runner) = copy {
         console.begin(&steps[0]);
         interruptible(STOPPED, run(runner, console)).await?;
+        if manifest.disputed {
+            console.unverified(DISPUTED);
+        }
     }
     let applied = interruptible("Stopped", changes.apply(&access, console)).await;
     applied.map_err(|why| format!("{why}\nTo continue, run the command again with --skip-data"))?;

@@ -12,8 +12,12 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The result of a comparison.
 pub(crate) enum Comparison {
-    /// This number of copies is equal.
-    Equal(u64),
+    /// The copies that have taken part are equal.
+    Equal {
+        copies: u64,
+        /// The number of copies that a standalone primary has had recently, or 0.
+        expected: u64,
+    },
     /// The replicas have changed, or have declined.
     Undecided,
     /// A replica differs from a majority that includes the primary.
@@ -41,13 +45,21 @@ impl Comparison {
         }
     }
 
+    /// Returns the number of copies that the standalone primary with this `INFO replication` has had
+    /// recently, or 0.
+    pub(crate) fn expected_copies(info: &Info) -> u64 {
+        info.number("comparison_expected_copies")
+            .unwrap_or_default()
+    }
+
     /// Returns the result according to two replies to `INFO replication`.
     pub(crate) fn between(before: &Info, after: &Info) -> Self {
         let cycles = |info: &Info| info.number::<u64>("comparison_equal_cycles");
         match after.get("comparison_difference") {
-            Some("none") if cycles(after) > cycles(before) => {
-                Self::Equal(after.number("comparison_copies").unwrap_or_default())
-            }
+            Some("none") if cycles(after) > cycles(before) => Self::Equal {
+                copies: after.number("comparison_copies").unwrap_or_default(),
+                expected: Self::expected_copies(after),
+            },
             Some("none") | None => Self::Undecided,
             Some("replica") => Self::ReplicaDiffers,
             Some(_) => Self::Disputed,

@@ -49,6 +49,18 @@ impl Store {
         }
     }
 
+    /// Returns the store that contains this one, and this one's name in it.
+    pub(crate) fn split(&self) -> Option<(Self, String)> {
+        match self {
+            Self::Directory(Directory(path)) => {
+                let path = path.canonicalize().ok()?;
+                let parent = Self::Directory(Directory(path.parent()?.into()));
+                Some((parent, path.file_name()?.to_str()?.into()))
+            }
+            Self::S3(prefix) => (prefix.split()).map(|(parent, name)| (Self::S3(parent), name)),
+        }
+    }
+
     /// Returns the path, if the store is a directory.
     pub(crate) fn path(&self) -> Option<&Path> {
         match self {

@@ -33,6 +33,9 @@ spec:
     spec:
       # A backup fails if slots move meanwhile, or if a shard is down.
       backoffLimit: 6
+      # With exit code 5, the backup is saved but not verified. Further ones could fill the volume.
+      podFailurePolicy:
+        rules: [{action: FailJob, onExitCodes: {operator: In, values: [5]}}]
       # A Job that hangs would otherwise prevent all later backups.
       activeDeadlineSeconds: {{ int (.Values.backup.deadlineSeconds | default 43200) }}
       template:
@@ -51,8 +54,11 @@ spec:
                 - -c
                 - |
                   for pod in 0 1 2; do
-                    shoal backup "{{ $name }}-$pod.{{ include "shoal.domain" . }}" "$@" && exit
+                    shoal backup "{{ $name }}-$pod.{{ include "shoal.domain" . }}" "$@"
+                    status=$?
+                    case $status in 0 | 5) break ;; esac
                   done
+                  exit $status
                 - sh
               args: [/backups, --keep, "{{ int .Values.backup.keep }}", --yes{{ include "shoal.tlsArgs" . }}]
               env:

@@ -68,6 +68,17 @@ impl Prefix {
         }
     }
 
+    /// Returns the prefix without its last segment, and that segment.
+    pub(super) fn split(&self) -> Option<(Self, String)> {
+        let path = self.prefix.strip_suffix('/')?;
+        let (prefix, name) = path.split_at(path.rfind('/').map_or(0, |slash| slash + 1));
+        let parent = Self {
+            client: self.client.clone(),
+            prefix: prefix.into(),
+        };
+        Some((parent, name.into()))
+    }
+
     pub(super) fn read(&self, name: &str) -> Download {
         Download::new(self.client.clone(), self.key(name))
     }
