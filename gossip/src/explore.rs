@@ -77,6 +77,7 @@ fn digest_peer(peer: &Peer, state: &mut impl Hasher) {
         is_probe,
         noaddr,
         address_lost_at: _,
+        confirmed_at: _,
         migrate_to,
         nofailover,
         supports_voters: _,

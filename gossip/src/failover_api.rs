@@ -114,6 +114,12 @@ impl Gossip {
         self.end();
     }
 
+    /// Starts [`Timing::writable_delay`](crate::Timing::writable_delay) again. Call this after a
+    /// [silent](Self::set_silent) start, during which an election to replace this node may have begun.
+    pub const fn restart_writable_delay(&mut self, now: Now) {
+        self.cluster.health.restart_writable_delay(now.instant);
+    }
+
     /// Returns whether this node is not [silent](Self::set_silent), and has a connection to `node`.
     #[must_use]
     pub fn can_send(&self, node: &NodeId) -> bool {

@@ -234,12 +234,29 @@ fn fail(nodes: &mut NodeTable, cx: &mut Context, id: &NodeId) {
 }
 
 /// Handles a FAIL message from a known node, without rechecking the quorum. A FAIL message about
-/// this node itself is ignored.
+/// this node itself is ignored, and so is one that may predate a [confirmation](confirm).
 pub(crate) fn handle_fail(nodes: &mut NodeTable, cx: &mut Context, id: &NodeId) {
+    let is_recent = |at| cx.since(at) < cx.config.node_timeout;
+    let is_confirmed = |peer: &Peer| peer.is_alive() && peer.confirmed_at.is_some_and(is_recent);
     let known = nodes.known(id).filter(|peer| !peer.is_failed());
-    if known.is_some_and(|peer| peer.id != nodes.me().id) {
+    if known.is_some_and(|peer| peer.id != nodes.me().id && !is_confirmed(peer)) {
         fail(nodes, cx, id);
     }
+}
+
+/// Discards all evidence that a peer has failed, and restarts its timeout.
+pub(crate) fn confirm(nodes: &mut NodeTable, slots: &SlotTable, cx: &mut Context, id: &NodeId) {
+    let now = cx.now.instant;
+    let Some(peer) = nodes.get_mut_transient(id) else {
+        return;
+    };
+    peer.confirmed_at = Some(now);
+    peer.ping_sent = peer.ping_sent.map(|_| now);
+    peer.reports.clear();
+    if !peer.is_alive() {
+        mark_alive(nodes, slots, cx, id);
+    }
+    nodes.schedule(id, now);
 }
 
 /// Handles a PONG on the outbound link. Returns the round-trip time if a ping was pending.

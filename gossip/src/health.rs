@@ -37,6 +37,10 @@ impl Health {
         self.forced_down = forced_down;
     }
 
+    pub(crate) const fn restart_writable_delay(&mut self, now: Instant) {
+        self.first = Some(now);
+    }
+
     pub(crate) fn update(&mut self, nodes: &NodeTable, slots: &SlotTable, cx: &mut Context) {
         let now = cx.now.instant;
         let is_primary = nodes.me().is_primary();

@@ -101,6 +101,8 @@ pub struct Peer {
     /// When the node was last flagged NOADDR. Initially, the time at which the node was added to
     /// the table.
     pub(crate) address_lost_at: Instant,
+    /// The time of the last [`Gossip::confirm`](crate::Gossip::confirm) for the node.
+    pub confirmed_at: Option<Instant>,
     /// Whether the node is a primary that is a valid target for replica migration.
     pub migrate_to: bool,
     /// Whether the node has `cluster-replica-no-failover` set, and so starts no automatic election.
@@ -192,6 +194,7 @@ impl Peer {
             is_probe: false,
             noaddr: false,
             address_lost_at: now,
+            confirmed_at: None,
             migrate_to: false,
             nofailover: false,
             supports_voters: false,

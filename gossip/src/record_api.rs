@@ -10,6 +10,7 @@ use crate::authority::Authority;
 use crate::cluster::Cluster;
 use crate::databases_api;
 use crate::event::Event;
+use crate::failure_detector;
 use crate::gossip::Gossip;
 use crate::nodes::NodeTable;
 use crate::ownership::{self, SlotOwner};
@@ -154,6 +155,19 @@ impl Gossip {
         }
         self.end();
         is_promoted
+    }
+
+    /// Reports that the voters have committed a change that `node` has proposed, which shows that it
+    /// runs and reaches a majority. Clears its PFAIL or FAIL flag, which only a new failure sets again.
+    pub fn confirm(&mut self, now: Now, node: &NodeId) {
+        self.begin(now);
+        let Cluster {
+            cx, nodes, slots, ..
+        } = &mut self.cluster;
+        if *node != nodes.me().id {
+            failure_detector::confirm(nodes, slots, cx, node);
+        }
+        self.end();
     }
 
     /// Gives this node's shard the slots in `gained`, after it has left voter mode without learning

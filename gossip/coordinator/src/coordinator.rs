@@ -788,8 +788,13 @@ impl Coordinator {
             failover_context::restrict_to_sync_set(&mut context, self.now.instant, gossip, sync);
         }
         // A quarantined primary still runs. It needs time to stop its writes, and to send the last.
-        let has_just_failed =
-            |since| self.now.instant.since(since) < gossip.config().node_timeout / 10;
+        // If it has just restarted, this replica must also connect to it again.
+        let (now, timeout) = (self.now.instant, gossip.config().node_timeout);
+        let confirmed_at = gossip.my_primary().and_then(|primary| primary.confirmed_at);
+        let is_reconnecting = !matches!(self.data.link, PrimaryLink::Up { .. })
+            && confirmed_at.is_some_and(|at| now.since(at) < timeout);
+        let delay = timeout / if is_reconnecting { 2 } else { 10 };
+        let has_just_failed = |since| now.since(since) < delay;
         if let Some((voters, primary)) = self.voters().zip(context.primary)
             && context.failed_since.is_some_and(has_just_failed)
             && voters.is_giving_way(primary)
@@ -829,7 +834,10 @@ impl Coordinator {
 
     /// Handles the driver's report of the slots that have keys.
     fn handle_loaded(&mut self, loaded: &SlotSet) {
-        self.loading = false;
+        // With voters, a primary awaits its confirmation instead.
+        if core::mem::take(&mut self.loading) && !self.has_voters() {
+            self.gossip.restart_writable_delay(self.now);
+        }
         self.mute_if_stuck();
         let owned = self.gossip.slots_of(&self.gossip.my_id());
         let may_adopt = !(self.slot_report.is_distrusted && owned.is_empty());

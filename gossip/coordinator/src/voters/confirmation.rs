@@ -2,12 +2,14 @@
 //!
 //! Such a primary has the voters commit a fence for its entry, and serves no keys until then. The
 //! commit shows that it still owns its slots, and invalidates every promotion that a replica has
-//! proposed so far.
+//! proposed so far. Every node that learns of the fence also clears the primary's FAIL flag, so that
+//! no replica repeats its proposal.
 
 use alloc::collections::BTreeSet;
 use core::time::Duration;
 
 use shoal_gossip::Gossip;
+use shoal_record::Record;
 use shoal_slots::{Instant, NodeId, Now};
 
 /// The time after a start in which a primary proposes no fence. One that keeps crashing could
@@ -35,6 +37,14 @@ pub(super) fn has_heard_majority(gossip: &Gossip, since: Instant) -> bool {
         *id == gossip.my_id() || heard_at >= Some(since)
     };
     voters.iter().filter(|id| has_heard(id)).count() >= gossip.quorum()
+}
+
+/// Returns the primaries that have had a fence committed between two versions of the record.
+pub(super) fn fenced<'a>(old: &'a Record, new: &'a Record) -> impl Iterator<Item = NodeId> + 'a {
+    let entries = new.shards().iter();
+    entries.filter_map(|(primary, entry)| {
+        (old.shards().get(primary)?.fence != entry.fence).then_some(*primary)
+    })
 }
 
 /// Finds out whether this process has caught up with the record, which nodes.conf may predate.

@@ -23,6 +23,7 @@ mod voter_changes;
 mod writer;
 
 use alloc::collections::VecDeque;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -65,6 +66,8 @@ pub enum RestoreRecordError {
 #[derive(Clone, Debug)]
 pub struct Voters {
     agreement: Agreement,
+    /// The last committed record that this node has applied or restored.
+    applied: Option<Arc<Record>>,
     proposer: Proposer,
     writer: Writer,
     sync: SyncTracker,
@@ -122,6 +125,7 @@ impl Voters {
             supports_sync: false,
             newest_copy: NewestCopy::default(),
             missed_commits: MissedCommits::default(),
+            applied: agreement.record().cloned(),
             agreement,
             proposer: Proposer::default(),
             writer: Writer::default(),
@@ -181,6 +185,7 @@ impl Voters {
             && self.is_compatible(gossip, from, &message)
             && !is_disruptive(gossip, from, &message)
         {
+            self.verdicts.handle_contact(from);
             self.missed_commits
                 .handle_message(&mut self.agreement, from, &message);
             if matches!(message, Message::Status(_)) {
@@ -208,6 +213,7 @@ impl Voters {
 
     /// Handles the status in a heartbeat, and returns the version of the sender's record.
     pub(crate) fn handle_heartbeat(&mut self, from: NodeId, status: Option<&[u8]>) -> Option<u64> {
+        self.verdicts.handle_contact(from);
         let status = status.map(Status::decode).transpose().ok()?;
         self.agreement.handle_heartbeat(from, status);
         let version = status?.position?.version;
@@ -342,7 +348,8 @@ impl Voters {
         let mut is_promoted = false;
         // The next promotion can be an election without voters.
         self.is_promotion_inherited &= gossip.myself().primary.is_none();
-        self.verdicts.advance(now.instant, gossip);
+        let is_unconfirmed = self.awaits_confirmation();
+        self.verdicts.advance(now.instant, gossip, is_unconfirmed);
         let has_majority = gossip.reaches_majority();
         if core::mem::replace(&mut self.had_majority, has_majority) != has_majority {
             self.proposer.reset_backoff();
@@ -404,9 +411,31 @@ impl Voters {
                     gossip.send_record_message(&to, message.clone());
                 }
             }
-            Output::Committed(record) => return self.apply(now, gossip, &record),
+            Output::Committed(record) => {
+                let is_promoted = self.apply(now, gossip, &record);
+                self.confirm_fenced(now, gossip, record);
+                return is_promoted;
+            }
         }
         false
+    }
+
+    /// Ends the suspicion of each primary that `record` confirms, and this replica's election
+    /// against it. A quarantine is no suspicion, and the primary gives way to it.
+    fn confirm_fenced(&mut self, now: Now, gossip: &mut Gossip, record: Arc<Record>) {
+        let Some(old) = self.applied.replace(Arc::clone(&record)) else {
+            return;
+        };
+        for primary in confirmation::fenced(&old, &record) {
+            let is_failed = gossip.node(&primary).is_some_and(Peer::is_failed);
+            if is_failed && self.verdicts.is_quarantined(primary) {
+                continue;
+            }
+            if is_failed && gossip.myself().primary == Some(primary) {
+                self.proposer.withdraw_promotion();
+            }
+            gossip.confirm(now, &primary);
+        }
     }
 
     fn apply(&mut self, now: Now, gossip: &mut Gossip, record: &Record) -> bool {

@@ -67,9 +67,17 @@ impl Verdicts {
         }
     }
 
+    /// Makes this node's verdict due if it is about `node`. A member that has restarted has missed
+    /// the earlier ones, and must receive one before any reply that could confirm it.
+    pub(super) fn handle_contact(&mut self, node: NodeId) {
+        if let Some((_, repeat_at)) = self.sent.as_mut().filter(|(member, _)| *member == node) {
+            *repeat_at = Instant::ORIGIN;
+        }
+    }
+
     /// Sends this node's verdict when it is due, and counts the others. The ticks of the cluster bus
-    /// are frequent enough for both.
-    pub(super) fn advance(&mut self, now: Instant, gossip: &mut Gossip) {
+    /// are frequent enough for both. `is_unconfirmed` states that this node awaits a confirmation.
+    pub(super) fn advance(&mut self, now: Instant, gossip: &mut Gossip, is_unconfirmed: bool) {
         let (me, timeout) = (gossip.my_id(), gossip.config().node_timeout);
         // The quarantine has no effect while the majority needs the member.
         let is_flagged = |id: &NodeId| gossip.node(id).is_some_and(|peer| !peer.is_alive());
@@ -92,7 +100,9 @@ impl Verdicts {
         self.agreed = all.clone().find(|member| count(member) >= gossip.quorum());
         gossip.set_quarantined(self.own.or(self.agreed));
 
-        if self.is_quarantined(me) {
+        // The voters that confirm this node may include only one of a majority that has flagged it.
+        let is_named = self.received.values().any(|(member, _)| *member == me);
+        if self.is_quarantined(me) || is_unconfirmed && is_named {
             let since = self.flagged.map_or(now, |flagged| flagged.since);
             let until = now + timeout / 2;
             self.flagged = Some(Flagged { since, until });

@@ -169,3 +169,79 @@ fn newest_replica_wins_although_it_has_missed_the_failure_in_a_restart() {
         );
     }
 }
+
+/// Writes every 50 ms for `seconds`, to any node that accepts it. Fails if the counter repeats a value.
+#[track_caller]
+fn assert_counter_grows(world: &mut World, last: &mut u64, seconds: u64) {
+    for _ in 0..seconds * 20 {
+        let hosts = Vec::from_iter(world.running_hosts());
+        let clients = Vec::from_iter(hosts.into_iter().filter_map(|host| world.connect(host)));
+        (clients.iter()).for_each(|client| world.send(*client, b"INCR n\r\n"));
+        world.advance_ms(50);
+        for client in clients {
+            let reply = world.read(client);
+            world.disconnect(client);
+            if let Some(count) = reply.strip_prefix(':') {
+                let count = count.trim().parse().unwrap();
+                assert!(count > core::mem::replace(last, count), "{}", world.log());
+            }
+        }
+    }
+}
+
+/// Returns a cluster whose primary loads about 100 keys at a start, and its nodes.
+fn with_keys() -> (World, [HostId; 3]) {
+    let (mut world, shard) = recommended("auto-aof-rewrite-percentage 0\n");
+    let script = "for n = 1, 100 do redis.call('SET', n, n) end";
+    text(&mut world, shard[0], &["EVAL", script, "0"]);
+    (world, shard)
+}
+
+/// Restarts `host`, which then takes about `load_ms` to load its data.
+fn restart_with_load(world: &mut World, host: HostId, load_ms: u64) {
+    text(world, host, &["BGREWRITEAOF"]);
+    world.advance_ms(300);
+    world.kill(host);
+    (world.restart_slowly(host, Duration::from_micros(load_ms * 10))).unwrap();
+}
+
+#[test]
+fn primary_that_is_quarantined_for_its_restarts_loses_no_write() {
+    // The second load ends around the time at which the voters flag the node.
+    for gap_ms in [6400, 7100, 7600] {
+        for load_ms in (1000..2200).step_by(200) {
+            let (mut world, [primary, ..]) = with_keys();
+            restart_with_load(&mut world, primary, 3000);
+            world.advance_ms(gap_ms);
+            restart_with_load(&mut world, primary, load_ms);
+            let mut last = 0;
+            assert_counter_grows(&mut world, &mut last, 7);
+            let log = world.log().to_string();
+            assert!(last > 0 && log.contains("is quarantined"), "{log}");
+        }
+    }
+}
+
+#[test]
+fn replica_with_a_fail_flag_from_before_the_confirmation_does_not_take_over() {
+    // Otherwise the primary would wait for the position of the replica that is cut off.
+    let (mut world, [primary, replica, other]) = recommended("cluster-lost-data-patience 0\n");
+    let avoid = ["CONFIG", "SET", "cluster-replica-no-failover", "yes"];
+    for host in [replica, other] {
+        assert_eq!(text(&mut world, host, &avoid), "OK");
+    }
+    let mut last = increment(&mut world).unwrap();
+    world.kill(primary);
+    world.wait_for(10_000, |world| {
+        world.view(replica).failed_ids().next().is_some()
+    });
+    // The replica learns of the primary's return only through the record.
+    world.network_mut().isolate(replica, [primary]);
+    world.restart(primary).unwrap();
+    let before = last;
+    assert_counter_grows(&mut world, &mut last, 12);
+    assert!(last > before, "{}", world.log());
+    let allow = ["CONFIG", "SET", "cluster-replica-no-failover", "no"];
+    assert_eq!(text(&mut world, replica, &allow), "OK");
+    assert_counter_grows(&mut world, &mut last, 5);
+}
