@@ -13,6 +13,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(crate) struct DisputeFile {
+    has_loaded: bool,
     /// Whether `dir` has been searched for the file of an earlier process.
     is_listed: bool,
     /// The paths of the files that exist or are being created. A restart may load the data under an
@@ -22,17 +23,30 @@ pub(crate) struct DisputeFile {
 }
 
 impl DisputeFile {
-    /// Handles the names in `dir`. Returns `true`, once, if an earlier process has left the file.
+    /// Records that the node has loaded its files, and is about to list `dir`.
+    pub(crate) const fn begin_search(&mut self) {
+        self.has_loaded = true;
+    }
+
+    /// Returns whether it is not known yet if the loaded data is disputed.
+    pub(crate) const fn is_searching(&self) -> bool {
+        self.has_loaded && !self.is_listed
+    }
+
+    /// Handles the names in `dir`. Returns `true`, once, if an earlier process has left the file, or
+    /// if the listing has failed.
     pub(crate) fn handle_list(&mut self, result: &DiskResult, config: &Config) -> bool {
         if core::mem::replace(&mut self.is_listed, true) {
             return false;
         }
         let path = path(config);
         let own = path.rsplit('/').next().unwrap_or_default().as_bytes();
-        let exists = matches!(result, Ok(DiskDone::Read { bytes })
-            if bytes.split(|byte| *byte == 0).any(|name| name == own));
-        self.paths.extend(exists.then_some(path));
-        exists
+        let may_exist = match result {
+            Ok(DiskDone::Read { bytes }) => bytes.split(|byte| *byte == 0).any(|name| name == own),
+            _ => true,
+        };
+        self.paths.extend(may_exist.then_some(path));
+        may_exist
     }
 
     /// Creates or removes files to match `is_disputed` and the options.

@@ -32,6 +32,10 @@ pub(super) fn check_resync(plane: &mut DataPlane, offer: &Offer) -> Verdict {
     if plane.persistence.set_aside.needs_rdb_file() {
         return Verdict::Refuse("an earlier RDB file has yet to be set aside".into());
     }
+    // Only the listing of `dir` shows whether the loaded data is disputed.
+    if plane.persistence.dispute_file.is_searching() && plane.keyspace.total_keys() > 0 {
+        return Verdict::Wait;
+    }
     match plane.persistence.set_aside.for_resync {
         Some(Progress::Writing) => return Verdict::Wait,
         Some(Progress::Durable) => return Verdict::Proceed,

@@ -57,8 +57,14 @@ pub(super) fn apply_disk_result(plane: &mut DataPlane, purpose: DiskPurpose, ans
             }
         }
         DiskPurpose::SetAsideList => {
+            let is_first = plane.persistence.dispute_file.is_searching();
             super::comparison::restore_dispute(plane, &result);
             plane.persistence.set_aside.handle_list(result);
+            // A full resync may be waiting for this listing.
+            if is_first && plane.replication.incoming().is_some() {
+                resync::advance(plane);
+                serve_link(plane);
+            }
         }
         DiskPurpose::DisputeFile => {
             (plane.persistence.dispute_file).handle_created(&result, &mut plane.outbox);

@@ -332,6 +332,7 @@ fn delete_expired(plane: &mut DataPlane, loader: &RdbLoader) {
 /// Completes startup. `loader` is present if the dataset came from an RDB file.
 pub(super) fn begin_service(plane: &mut DataPlane, loader: Option<Box<RdbLoader>>) {
     plane.persistence.loading.end_start();
+    plane.persistence.dispute_file.begin_search();
     restore_provenance(plane, loader.as_deref());
     let aof = plane.persistence.aof.loaded;
     let position = loader

@@ -25,6 +25,7 @@ mod debug;
 mod defrag;
 mod departures;
 mod diskless;
+mod dispute;
 mod driver;
 mod dump_restore;
 mod empty_start;
