@@ -317,6 +317,11 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             &plane.env.view,
         );
     }
+    if answer == PsyncOutcome::FullSync && plane.keyspace.total_keys() > 0 {
+        // Unlike `name`, this has the port, because the connection is a replica by now.
+        let address = replica_name(&plane.replication.primary, &plane.clients, call.client);
+        plane.replication.comparison.note_full_resync(address);
+    }
     let flow = register_replica(plane.into(), call, answer);
     if let Some(id) = successor {
         let (stream, primary) = (

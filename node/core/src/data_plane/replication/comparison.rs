@@ -14,6 +14,9 @@ use shoal_slots::Instant;
 
 use crate::data_plane::base::{Lines, lines};
 
+/// The number of recent full resyncs that a primary remembers.
+const COPIERS_MAX: usize = 64;
+
 #[derive(Debug, Default)]
 pub(crate) struct CopyComparison {
     pub(crate) protocol: Comparison,
@@ -24,6 +27,9 @@ pub(crate) struct CopyComparison {
     pub(crate) difference: Option<Difference>,
     /// The number of full resyncs that this primary had served when its data became disputed.
     pub(crate) full_resyncs_at_dispute: Option<u64>,
+    /// The addresses of the replicas that have copied this primary's keys since the copies were last
+    /// equal, the latest last.
+    copiers: Vec<String>,
     /// Whether this node's data was already disputed when it became the primary.
     inherits_dispute: bool,
     /// Whether this process has been replaced as the primary because its data differed.
@@ -81,7 +87,28 @@ impl CopyComparison {
         !self.inherits_dispute && disputed_at.is_none_or(|count| count == primary.stats().full)
     }
 
-    pub(crate) const fn note_equal(&mut self, now: Instant, copies: usize) {
+    /// Records that the replica at `address` is about to copy this primary's keys.
+    pub(crate) fn note_full_resync(&mut self, address: String) {
+        self.copiers.retain(|copier| *copier != address);
+        if self.copiers.len() == COPIERS_MAX {
+            self.copiers.remove(0);
+        }
+        self.copiers.push(address);
+    }
+
+    /// Returns how many replicas have copied this primary later than one of the `minority`, without
+    /// belonging to it. They may have copied a wrong value, and then only repeat this primary's vote.
+    pub(crate) fn count_later_copies(&self, replicas: &[String], minority: &[String]) -> usize {
+        let rank = |address| self.copiers.iter().position(|copier| copier == address);
+        let oldest = minority.iter().map(rank).min().flatten();
+        let majority = replicas
+            .iter()
+            .filter(|address| !minority.contains(address));
+        majority.filter(|address| rank(address) > oldest).count()
+    }
+
+    pub(crate) fn note_equal(&mut self, now: Instant, copies: usize) {
+        self.copiers.clear();
         self.difference = None;
         self.inherits_dispute = false;
         self.full_resyncs_at_dispute = None;
@@ -103,6 +130,7 @@ impl CopyComparison {
     pub(crate) fn stop(&mut self, is_disputed: bool) -> Option<Difference> {
         self.inherits_dispute = is_disputed;
         self.protocol.stop();
+        self.copiers.clear();
         self.free_cycle();
         self.last_equal = None;
         self.recent_replicas = None;

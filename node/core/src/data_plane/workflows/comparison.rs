@@ -57,7 +57,11 @@ pub(crate) fn advance_comparison(plane: &mut DataPlane) {
         Some(ComparisonStep::Equal(equal)) if !is_conclusive(plane, equal.len() + 1, copies) => {}
         Some(ComparisonStep::Equal(equal)) => handle_equal_copies(plane, &equal),
         Some(_) if !is_vote_valid(plane) => dispute(plane, &replicas),
-        Some(ComparisonStep::ReplicasDiffer(minority)) => outvote(plane, &minority),
+        Some(ComparisonStep::ReplicasDiffer(minority))
+            if is_outvoted(plane, &replicas, &minority, copies) =>
+        {
+            outvote(plane, &minority);
+        }
         Some(ComparisonStep::PrimaryDiffers(majority)) => give_way(plane, &replicas, &majority),
         Some(_) => dispute(plane, &replicas),
         None => {}
@@ -103,6 +107,21 @@ fn is_vote_valid(plane: &DataPlane) -> bool {
         && replication
             .comparison
             .are_votes_independent(&replication.primary)
+}
+
+/// Returns whether the equal copies are still a majority of all `copies` without those that may have
+/// copied a wrong value from this primary.
+fn is_outvoted(
+    plane: &DataPlane,
+    replicas: &[ReplicaKey],
+    minority: &[ReplicaKey],
+    copies: usize,
+) -> bool {
+    let names = |keys: &[ReplicaKey]| Vec::from_iter(keys.iter().map(|key| name_of(plane, *key)));
+    let comparison = &plane.replication.comparison;
+    let repeated = comparison.count_later_copies(&names(replicas), &names(minority));
+    let equal = (replicas.len() + 1).saturating_sub(minority.len());
+    2 * equal > copies + repeated
 }
 
 fn send(plane: &mut DataPlane, replicas: &[ReplicaKey], message: &ComparisonMessage) {

@@ -246,3 +246,18 @@ fn writable_replica_takes_no_part() {
     assert_eq!(compare(&mut world, primary), "none");
     assert_eq!(status(&mut world, primary, "comparison_copies"), "2");
 }
+
+#[test]
+fn node_that_has_copied_a_wrong_primary_before_any_comparison_outvotes_no_older_copy() {
+    let (mut world, [primary, replica, late]) = counted("");
+    let digest = world.digest_of(replica);
+    world.corrupt_memory(primary, &WRONG);
+    world.kill(late);
+    world.lose_files(late, |path| !path.starts_with("nodes.conf"));
+    world.restart(late).unwrap();
+    pass(&mut world, Duration::from_secs(10));
+    assert_eq!(world.digest_of(late), world.digest_of(primary));
+    assert_eq!(compare(&mut world, primary), "tie");
+    pass(&mut world, Duration::from_secs(10));
+    assert_eq!(world.digest_of(replica), digest);
+}
