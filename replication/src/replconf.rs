@@ -68,6 +68,8 @@ pub enum ReplconfOption {
     CapaForeignData,
     /// `capa no-keys`: the replica's dataset has no keys.
     CapaNoKeys,
+    /// `capa lost-aof`: the replica has lost its AOF, and loaded a snapshot that may be much older.
+    CapaLostAof,
     /// `capa passive`: the connection only reads the stream. See
     /// [`ReplicaConfig::passive`](crate::ReplicaConfig::passive).
     CapaPassive,
@@ -106,6 +108,7 @@ impl ReplconfOption {
             b"capa" if value.eq_ignore_ascii_case(b"no-failover") => Ok(Self::CapaNoFailover),
             b"capa" if value.eq_ignore_ascii_case(b"foreign-data") => Ok(Self::CapaForeignData),
             b"capa" if value.eq_ignore_ascii_case(b"no-keys") => Ok(Self::CapaNoKeys),
+            b"capa" if value.eq_ignore_ascii_case(b"lost-aof") => Ok(Self::CapaLostAof),
             b"capa" if value.eq_ignore_ascii_case(b"passive") => Ok(Self::CapaPassive),
             b"capa" if value.eq_ignore_ascii_case(CAPABILITY) => Ok(Self::CapaCompare),
             b"capa" => Ok(Self::CapaOther),

@@ -187,6 +187,7 @@ pub struct Replica {
     announce_no_failover: bool,
     announce_foreign_data: bool,
     announce_no_keys: bool,
+    announce_lost_aof: bool,
     announce_comparison: bool,
     /// The message of a comparison at which the stream has stopped.
     comparison: Option<ComparisonMessage>,
@@ -241,6 +242,7 @@ impl Replica {
             announce_no_failover: false,
             announce_foreign_data: false,
             announce_no_keys: false,
+            announce_lost_aof: false,
             announce_comparison: false,
             comparison: None,
             next_heartbeat: now.instant,

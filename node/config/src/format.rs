@@ -158,6 +158,19 @@ pub(crate) const MEMORY_OR_AUTO: Format<Option<u64>> = Format {
 pub(crate) const BACKLOG_SIZE: Format<u64> = format(Kind::Memory(1, i64::MAX as i128), |value| {
     Option::decode(value).unwrap_or(1 << 20)
 });
+/// `auto`, which decodes to `None`, or a number of seconds.
+pub(crate) const SECONDS_OR_AUTO: Format<Option<Duration>> = Format {
+    validate: |value| match value.string().unwrap_or_default() {
+        text if text.eq_ignore_ascii_case("auto") || matches!(text.parse(), Ok(0..=i32::MAX)) => {
+            Ok(())
+        }
+        _ => Err("argument must be 'auto' or a number between 0 and 2147483647"),
+    },
+    ..format(Kind::Text(Check::Any), |value| {
+        let seconds: i32 = value.string()?.parse().ok()?;
+        Some(Duration::from_secs(seconds.unsigned_abs().into()))
+    })
+};
 /// `auto`, which decodes to `None`, or a number of shards.
 pub(crate) const SHARD_COUNT: Format<Option<u16>> = Format {
     validate: |value| match value.string().unwrap_or_default() {

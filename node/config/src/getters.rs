@@ -1,6 +1,8 @@
 //! The Rust types of enumerated options, and the `Config` getters that combine several options or
 //! supply a fallback value.
 
+use core::time::Duration;
+
 use crate::append_only::AppendOnly;
 use crate::config::Config;
 use crate::options;
@@ -110,6 +112,19 @@ impl Config {
     pub fn cluster_config_file(&self) -> String {
         let path = self.read(options::CLUSTER_CONFIG_FILE);
         path.unwrap_or_else(|| "nodes.conf".into())
+    }
+
+    /// Returns how long a primary that restarts with missing or older data waits for a replica to
+    /// take over. [`Duration::MAX`] means no limit.
+    #[must_use]
+    pub fn cluster_lost_data_patience(&self) -> Duration {
+        match self.read(options::CLUSTER_LOST_DATA_PATIENCE) {
+            Some(limit) => limit,
+            None if self.read(options::CLUSTER_MANAGED) && self.append_only().enabled => {
+                Duration::MAX
+            }
+            None => Duration::from_secs(60),
+        }
     }
 
     /// Returns the bus port to listen on: `cluster-port`, or the client port plus 10000.

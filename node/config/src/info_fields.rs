@@ -32,6 +32,7 @@ pub const CLUSTER_VOTERS_RESET: &str = "cluster_voters_reset";
 // Fields of `INFO`.
 pub const AOF_APPENDED_BYTES: &str = "aof_appended_bytes";
 pub const AOF_SYNCED_BYTES: &str = "aof_synced_bytes";
+pub const AWAITED_COPIES: &str = "awaited_copies";
 pub const EVICTED_RECENTLY: &str = "evicted_recently";
 pub const LIMITS_ACTING_MS: &str = "limits_acting_ms";
 pub const MASTER_LINK_DOWN_REASON: &str = "master_link_down_reason";

@@ -292,8 +292,9 @@ options! {
     /// Maximum size of the unsent output of one cluster bus connection. `0` means no limit.
     (CLUSTER_LINK_SENDBUF_LIMIT: Option<u64>, "cluster-link-sendbuf-limit", "", memory(0, ULONG_MAX), "0", MUTABLE) => cluster_link_sendbuf_limit,
     /// Seconds for which a primary that restarts with missing or older data waits for a replica to
-    /// take over. With `0`, the primary immediately serves the data that it has.
-    (CLUSTER_LOST_DATA_PATIENCE: Duration, "cluster-lost-data-patience", "", seconds(0, INT_MAX), "60", MUTABLE) => cluster_lost_data_patience,
+    /// take over. `auto` means no limit on a managed node with an AOF, and 60 otherwise. With `0`,
+    /// the primary immediately serves the data that it has.
+    (CLUSTER_LOST_DATA_PATIENCE: Option<Duration>, "cluster-lost-data-patience", "", SECONDS_OR_AUTO, "auto", MUTABLE),
     /// Whether this node joins its cluster through `cluster-seeds`, and obeys the shared users,
     /// options and function libraries. Needs `cluster-name` and `cluster-auth require`.
     (CLUSTER_MANAGED: bool, "cluster-managed", "", BOOL, "no", IMMUTABLE),

@@ -217,8 +217,9 @@ pub(crate) struct Failover {
     /// down, and appoint new voters.
     #[arg(long)]
     reset_voters: bool,
-    /// With synchronous replication, allow a node outside the sync set. This can lose acknowledged
-    /// writes. With --reset-voters, also give up the keys of each shard without a survivor.
+    /// Allow a node outside the sync set, or a primary that has lost its data. This can lose
+    /// acknowledged writes. With --reset-voters, also give up the keys of each shard without a
+    /// survivor.
     #[arg(long)]
     unclean: bool,
     #[command(flatten)]

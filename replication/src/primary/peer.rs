@@ -98,6 +98,7 @@ pub(super) struct Peer {
     pub(super) capa_no_failover: bool,
     pub(super) capa_foreign_data: bool,
     pub(super) capa_no_keys: bool,
+    pub(super) capa_lost_aof: bool,
     pub(super) capa_compare: bool,
     /// Whether the client has announced `capa passive`, so that nothing may wait for it.
     pub(super) is_passive: bool,

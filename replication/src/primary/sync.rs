@@ -44,6 +44,12 @@ pub enum ReplconfReply {
 }
 
 impl Primary {
+    /// Returns whether a connection has announced `capa lost-aof`.
+    #[must_use]
+    pub fn has_lost_aof(&self, key: ReplicaKey) -> bool {
+        self.peers.get(&key).is_some_and(|peer| peer.capa_lost_aof)
+    }
+
     /// Handles `REPLCONF`. `args` excludes the command name.
     pub fn replconf(&mut self, now: Now, key: ReplicaKey, args: Args<'_>) -> ReplconfReply {
         if !args.len().is_multiple_of(2) {
@@ -259,6 +265,7 @@ impl Peer {
             ReplconfOption::CapaNoFailover => self.capa_no_failover = true,
             ReplconfOption::CapaForeignData => self.capa_foreign_data = true,
             ReplconfOption::CapaNoKeys => self.capa_no_keys = true,
+            ReplconfOption::CapaLostAof => self.capa_lost_aof = true,
             ReplconfOption::CapaCompare => self.capa_compare = true,
             ReplconfOption::CapaPassive => self.is_passive = true,
             ReplconfOption::Epoch(epoch) => self.epoch = Some(epoch),

@@ -82,6 +82,11 @@ impl Replica {
         self.announce_no_keys = is_on;
     }
 
+    /// Sets whether subsequent handshakes add `capa lost-aof` to the node ID.
+    pub const fn announce_lost_aof(&mut self, is_on: bool) {
+        self.announce_lost_aof = is_on;
+    }
+
     /// Returns the expected primary while the handshake waits for [`Replica::confirm_primary`].
     #[must_use]
     pub const fn unconfirmed_primary(&self) -> Option<NodeId> {
@@ -205,6 +210,9 @@ impl Replica {
             }
             if self.announce_no_keys {
                 args.extend([b"capa".as_slice(), b"no-keys"]);
+            }
+            if self.announce_lost_aof {
+                args.extend([b"capa".as_slice(), b"lost-aof"]);
             }
             if self.announce_foreign_data {
                 args.extend([b"capa".as_slice(), b"foreign-data"]);

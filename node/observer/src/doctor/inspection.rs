@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use shoal_config::info_fields::{RESTART_CHANGES, RESTART_PROBLEM};
+use shoal_config::info_fields::{AWAITED_COPIES, RESTART_CHANGES, RESTART_PROBLEM};
 use shoal_resp::Frame;
-use shoal_slots::DatabaseSet;
+use shoal_slots::{DatabaseSet, NodeId};
 
 use super::comparison::ComparisonStatus;
 use super::recovery::CopyStatus;
@@ -34,6 +34,8 @@ pub(crate) struct Inspection {
     pub(super) unsharded: DatabaseSet,
     pub(super) uses: Vec<CountedUse>,
     pub(super) copy: CopyStatus,
+    /// The nodes for which this primary waits, because they may have the data that it has lost.
+    pub(super) awaited_copies: Vec<NodeId>,
     pub(super) comparison: Option<ComparisonStatus>,
     pub(super) has_import_lease: bool,
     pub(super) is_aof_stalled: bool,
@@ -99,6 +101,8 @@ impl Inspection {
         let zone = info.get("availability_zone").filter(|it| !it.is_empty());
         self.zone = zone.map(Into::into);
         self.copy = CopyStatus::parse(info);
+        let awaited = info.get(AWAITED_COPIES).unwrap_or_default().split(',');
+        self.awaited_copies = awaited.filter_map(|id| id.parse().ok()).collect();
         self.comparison = ComparisonStatus::parse(info);
         self.has_import_lease = info.get("import_lease") == Some("1");
         self.is_aof_stalled = info.get("aof_stalled") == Some("1");

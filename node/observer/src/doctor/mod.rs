@@ -10,6 +10,7 @@ pub(crate) mod comparison;
 mod import_mode;
 mod inspection;
 mod limits;
+mod lost_data;
 mod majority;
 mod management;
 mod nodes;
@@ -44,6 +45,7 @@ type Rule = fn(&ClusterView, Instant, &mut Findings);
 /// The checks that are skipped without a majority, or if the seed is no member. They would list the
 /// symptoms of that, and advise commands that cannot succeed.
 const SYMPTOM_RULES: &[Rule] = &[
+    lost_data::awaited_copies,
     slots::of_failed_primaries,
     slots::cluster_down,
     nodes::flagged,

@@ -93,6 +93,15 @@ fn crashed_primary_gets_no_advice_about_the_firewall() {
 }
 
 #[test]
+fn primary_that_awaits_a_copy_is_reported_with_the_command_that_accepts_the_loss() {
+    let mut servers = MockCluster::new(&SHOAL);
+    let node = servers.at(" 5461-10922");
+    servers.add_info(&node, &format!("awaited_copies:{}\n", "a".repeat(40)));
+    let advice = servers.expect(Level::Error, &format!("{node} has lost its data"));
+    assert!(advice.ends_with(&format!("{node} --unclean")), "{advice}");
+}
+
+#[test]
 fn full_node_with_a_volatile_policy_is_reported_only_without_expiring_keys() {
     let mut servers = MockCluster::new(&REDIS_7);
     let node = servers.at(" 5461-10922");

@@ -4,8 +4,8 @@ use core::ops::RangeInclusive;
 use std::collections::BTreeMap;
 
 use shoal_config::info_fields::{
-    CLUSTER_LOCK_HOLDER, CLUSTER_MANAGED, CLUSTER_RECORD_RESETS, CLUSTER_VOTERS_RESET,
-    RESTART_CHANGES, RESTART_PROBLEM, SHOAL_VERSION,
+    AWAITED_COPIES, CLUSTER_LOCK_HOLDER, CLUSTER_MANAGED, CLUSTER_RECORD_RESETS,
+    CLUSTER_VOTERS_RESET, RESTART_CHANGES, RESTART_PROBLEM, SHOAL_VERSION,
 };
 use shoal_gossip::nodes_conf::{NodeLine, OpenSlot};
 use shoal_gossip::wire::NodeFlags;
@@ -109,6 +109,8 @@ pub(crate) struct Status {
     /// The previous replication ID, and the first offset that the node does not have of it.
     pub(crate) previous: (String, u64),
     pub(crate) copy: CopyStatus,
+    /// Whether the node is a primary that has lost its data, and waits for a node that is down.
+    pub(crate) awaits_copies: bool,
     /// Whether the node is a replica with `replica-priority 0`.
     pub(crate) has_zero_priority: bool,
     pub(crate) is_cluster_ok: bool,
@@ -205,6 +207,7 @@ impl Status {
                 info.number("second_repl_offset").unwrap_or(0),
             ),
             copy: CopyStatus::parse(&info),
+            awaits_copies: info.get(AWAITED_COPIES).is_some(),
             has_zero_priority: info.get("slave_priority") == Some("0"),
             is_cluster_ok: cluster.get("cluster_state") == Some("ok"),
             current_epoch: cluster.number("cluster_current_epoch").unwrap_or(0),

@@ -361,11 +361,11 @@ pub(crate) fn plural(count: usize, one: &str, many: &str) -> String {
 
 /// Predicts a failover to `replica`.
 fn promote(cluster: &mut Cluster, replica: NodeId) {
-    if let Some(sync) = cluster
-        .node_mut(replica)
-        .and_then(|it| it.status.sync.as_mut())
-    {
-        sync.state = SyncState::Ok;
+    if let Some(node) = cluster.node_mut(replica) {
+        node.status.awaits_copies = false;
+        if let Some(sync) = &mut node.status.sync {
+            sync.state = SyncState::Ok;
+        }
     }
     let old = cluster
         .node(replica)
@@ -433,7 +433,7 @@ impl fmt::Display for Step {
             Self::AddVoter(node) => write!(f, "Make {node} a voter"),
             Self::RemoveVoter(node) => write!(f, "Remove {node} from the voters"),
             Self::Elect(node) => write!(f, "Promote {node} with a forced election"),
-            Self::PromoteUnclean(node) => write!(f, "Promote {node}, ignoring the sync set"),
+            Self::PromoteUnclean(node) => write!(f, "Promote {node}, although it may lack data"),
             Self::ResetVoters => f.write_str("Turn voter mode off on all running nodes"),
             Self::ReplaceVoters(nodes) => {
                 let nodes = Vec::from_iter(nodes.iter().map(Name::to_string));

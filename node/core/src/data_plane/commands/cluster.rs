@@ -186,6 +186,9 @@ pub(crate) fn config_set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
 /// `CLUSTER FAILOVER [FORCE | TAKEOVER | UNCLEAN]`
 pub(crate) fn failover(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     if call.args.len() == 3 && call.arg_is(2, "UNCLEAN") {
+        if plane.persistence.lost_data.accept_loss(&mut plane.outbox) {
+            return Ok(Reply::Ok);
+        }
         return ask_voters(plane, call, VoterRequest::FailoverUnclean).into();
     }
     if call.args.len() == 2 && plane.replication.refuses_failover(&plane.env.settings) {

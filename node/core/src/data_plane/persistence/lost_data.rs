@@ -6,16 +6,20 @@
 //! granted a partial resync, and is then sent `CLUSTER FAILOVER FORCE REPLICAID`, as in
 //! `SHUTDOWN FAILOVER`. If that replica does not support the command, this node stops responding on
 //! the cluster bus to trigger an automatic failover.
+//!
+//! A node that is down may have the only copy. Without a limit in `cluster-lost-data-patience`, a
+//! primary that has lost its data waits for that node until an operator accepts the loss.
 
 use core::cmp::Ordering;
 use core::time::Duration;
 use std::collections::BTreeMap;
 
+use shoal_config::info_fields::AWAITED_COPIES;
 use shoal_keyspace::command::{Attributes, CommandSpec, attributes};
 use shoal_replication::{History, Primary, PsyncRequest, ReplicaKey};
 use shoal_slots::{ClusterView, Instant, NodeId, ReplId, ReplOffset, Role, ViewNode};
 
-use crate::data_plane::base::{Followup, LogLevel, Outbox, Settings};
+use crate::data_plane::base::{Followup, Lines, LogLevel, Outbox, Settings, lines};
 use crate::messages::ToControl;
 
 /// How long a primary without data collects its replicas' offsets before it chooses one to promote.
@@ -26,6 +30,9 @@ const COLLECTION_PERIOD: Duration = Duration::from_millis(1500);
 const OFFER_AGE_MAX: Duration = Duration::from_secs(5);
 /// How long to wait for the chosen replica to win an election, unless one attempt may take longer.
 const ELECTION_WAIT: Duration = Duration::from_secs(5);
+/// The time after which a wait without a limit is reported, and an operator can end it. Running
+/// replicas have sent `PSYNC` by then.
+const REPORT_DELAY: Duration = Duration::from_secs(5);
 
 /// The recovery state of a primary that has lost its data.
 #[derive(Debug, Default)]
@@ -74,11 +81,17 @@ struct Recovery {
     /// When the node started, plus the time for which it has been stalled.
     since: Instant,
     polled_at: Instant,
-    /// When a replica without an offer was last flagged `PFAIL`, but not `FAIL`. That state lasts
-    /// while this node cannot reach a majority, and so could not serve anyway.
+    /// When this node last reached no majority, and so could not serve anyway. With a time limit, a
+    /// replica without an offer that is flagged `PFAIL` but not `FAIL` counts as a sign of that.
     suspected_at: Instant,
     /// The replicas that have sent `PSYNC`, by address.
     offers: BTreeMap<String, ReplicaOffer>,
+    /// The nodes for which this primary waits without a limit, because they may have its lost data.
+    awaited: Vec<NodeId>,
+    /// Whether an absent node may have much newer data than this one, and the wait has no limit.
+    needs_absent: bool,
+    /// Whether an operator has given up the data of the absent nodes.
+    is_loss_accepted: bool,
     stage: Stage,
     /// The latest request to take over, while the stage is [`Stage::Electing`].
     request: Option<TakeoverRequest>,
@@ -107,6 +120,8 @@ struct ReplicaOffer {
     id: Option<NodeId>,
     /// Whether the replica's options allow its automatic promotion.
     may_take_over: bool,
+    /// Whether the replica has lost its AOF, so that its data may be much older than an absent node's.
+    has_lost_aof: bool,
     /// When the replica last sent `PSYNC`.
     at: Instant,
 }
@@ -199,6 +214,9 @@ impl LostData {
             polled_at: outbox.now.instant,
             suspected_at: outbox.now.instant,
             offers: BTreeMap::new(),
+            awaited: Vec::new(),
+            needs_absent: false,
+            is_loss_accepted: false,
             stage: Stage::Collecting(outbox.now.instant),
             request: None,
         });
@@ -214,11 +232,34 @@ impl LostData {
     /// Returns whether a client's command waits for the end of the recovery, instead of failing.
     ///
     /// Scripts send `FLUSHALL` before `CLUSTER RESET`, and take an error to mean that the node is a
-    /// replica. With loaded data, `cluster-lost-data-patience` bounds the wait. Without any, the
-    /// reset needs no flush.
+    /// replica. Without loaded data, the reset needs no flush.
     pub(crate) fn postpones(&self, spec: &CommandSpec) -> bool {
-        self.recovery.as_ref().is_some_and(|it| it.loaded.is_some())
+        let may_end_soon =
+            |recovery: &Recovery| recovery.loaded.is_some() && recovery.awaited.is_empty();
+        self.recovery.as_ref().is_some_and(may_end_soon)
             && attributes(spec).contains(Attributes::COVERS_ALL_DATABASES)
+    }
+
+    /// Returns the fields of `INFO persistence`.
+    pub(crate) fn lines(&self) -> Lines {
+        match self.recovery.as_ref().map(|recovery| &recovery.awaited[..]) {
+            None | Some([]) => Lines::new(),
+            Some(nodes) => lines! { AWAITED_COPIES: join(nodes, ",") },
+        }
+    }
+
+    /// Gives up the awaited nodes on an operator's order, so that the newest running copy serves.
+    /// Returns `false` if there are none.
+    pub(crate) fn accept_loss(&mut self, outbox: &mut Outbox) -> bool {
+        let recovery = self.recovery.as_mut();
+        let Some(recovery) = recovery.filter(|recovery| !recovery.awaited.is_empty()) else {
+            return false;
+        };
+        let nodes = join(&core::mem::take(&mut recovery.awaited), ", ");
+        recovery.is_loss_accepted = true;
+        let text = format!("Unclean failover requested. Continuing without the data of {nodes}");
+        outbox.log(LogLevel::Warning, text);
+        true
     }
 
     /// Handles a `PSYNC` that arrives after this primary has restarted, and
@@ -264,6 +305,7 @@ impl LostData {
             node,
             id,
             may_take_over,
+            has_lost_aof: primary.has_lost_aof(replica),
             at: now,
         };
         recovery.offers.insert(name.clone(), offer);
@@ -310,10 +352,12 @@ impl LostData {
 
     /// Advances the search for a replica that still has this primary's lost data and can take over.
     /// If there is no such replica, the search ends and this node serves the data that it has.
+    /// `lacks_majority` states that this is a managed node that reaches no majority of the voters.
     pub(crate) fn poll(
         &mut self,
         view: &ClusterView,
         settings: &Settings,
+        lacks_majority: bool,
         primary: &mut Primary,
         outbox: &mut Outbox,
     ) {
@@ -330,15 +374,23 @@ impl LostData {
         if recovery.have_all_reported(view) {
             recovery.offers.retain(|_, offer| offer.node.is_some());
         }
-        if recovery.absent(view).any(|it| it.suspected && !it.failing) {
+        let is_unlimited = timeout == Duration::MAX;
+        // A replica that only this node cannot reach stays `PFAIL` for good.
+        let is_cut_off = match is_unlimited {
+            true => lacks_majority,
+            false => recovery.absent(view).any(|it| it.suspected && !it.failing),
+        };
+        if is_cut_off {
             recovery.suspected_at = now;
         }
+        recovery.update_awaited(view, is_unlimited, outbox);
         let best = recovery.best().map(|(_, offer)| offer);
         let absent = recovery.absent(view).count();
         let unknown = recovery.offers.values().filter(|it| it.node.is_none());
-        // Without data, the only other limit of the wait is the whole `timeout`.
+        // Without data, the only other limit of the wait is the whole `timeout`. An unknown sender
+        // may be a Redis replica, which a managed cluster does not have.
         let have_all_reported =
-            absent == 0 || recovery.loaded.is_none() && absent <= unknown.count();
+            absent == 0 || recovery.loaded.is_none() && !is_unlimited && absent <= unknown.count();
         let (loaded, waited) = (recovery.loaded, now.since(recovery.since));
         // A replica that is ahead is chosen only at its first retry after the collection.
         let is_choice_pending = best.is_some() && waited < COLLECTION_PERIOD * 2;
@@ -426,6 +478,32 @@ impl Recovery {
         }
     }
 
+    /// Updates [`Self::awaited`], and logs the reason for the wait if that has changed.
+    fn update_awaited(&mut self, view: &ClusterView, is_unlimited: bool, outbox: &mut Outbox) {
+        self.needs_absent = is_unlimited
+            && (self.loaded).is_none_or(|loaded| loaded.report_timeout == Duration::MAX)
+            && !self.have_all_reported(view);
+        let needs_operator = self.needs_absent
+            && self.best().is_none()
+            && matches!(self.stage, Stage::Collecting(since)
+                if outbox.now.instant.since(since) >= REPORT_DELAY);
+        let awaited = match needs_operator {
+            true => self.absent(view).map(|node| node.id).collect(),
+            false => Vec::new(),
+        };
+        if awaited != self.awaited && !awaited.is_empty() {
+            let text = format!(
+                "This primary has lost its data, and refuses clients until these nodes return, \
+                 because they may still have it: {}. Start them with their files. If they are gone \
+                 for good, accept the loss with shoal failover --unclean",
+                join(&awaited, ", ")
+            );
+            outbox.log(LogLevel::Warning, text);
+            outbox.then(Followup::ReleaseHeld);
+        }
+        self.awaited = awaited;
+    }
+
     /// Gives `primary` a new replication ID, at the offset of the loaded data.
     fn start_history(&self, primary: &mut Primary) {
         primary.adopt_without_replid();
@@ -435,9 +513,9 @@ impl Recovery {
         }
     }
 
-    /// Returns the replicas that have not reported their offsets.
+    /// Returns the replicas that have not reported their offsets, unless they are given up.
     fn absent<'a>(&'a self, view: &'a ClusterView) -> impl Iterator<Item = &'a ViewNode> {
-        let replicas = replicas(view, &self.peers);
+        let replicas = replicas(view, &self.peers).filter(|_| !self.is_loss_accepted);
         replicas.filter(|replica| self.offers.values().all(|it| it.node != Some(replica.id)))
     }
 
@@ -450,11 +528,11 @@ impl Recovery {
         let Some(LoadedCopy { report_timeout, .. }) = self.loaded else {
             return false;
         };
-        if self.absent(view).all(|it| it.failing) {
+        if self.suspected_at < now && self.absent(view).all(|it| it.failing) {
             return now.since(since) >= report_timeout;
         }
         // The extra period lets the failure detector flag a replica first.
-        now.since(since.max(self.suspected_at)) >= report_timeout + COLLECTION_PERIOD
+        now.since(since.max(self.suspected_at)) >= report_timeout.saturating_add(COLLECTION_PERIOD)
     }
 
     /// Returns the best replica to promote. Only replicas with data qualify. They are ranked by their
@@ -466,7 +544,9 @@ impl Recovery {
         let mut histories = self.offers.values().filter_map(|it| it.history);
         let are_ordered = histories.all(|it| start(it).is_some());
         let with_data = self.offers.iter().filter_map(|(name, offer)| {
-            let history = offer.history?;
+            let history = offer
+                .history
+                .filter(|_| !(offer.has_lost_aof && self.needs_absent))?;
             let rank = (
                 offer.id.is_some(),
                 start(history).filter(|_| are_ordered || offer.is_current),
@@ -478,6 +558,10 @@ impl Recovery {
         let (_, name, offer) = with_data.max_by_key(|(rank, ..)| *rank)?;
         Some((name, offer))
     }
+}
+
+fn join(nodes: &[NodeId], separator: &str) -> String {
+    Vec::from_iter(nodes.iter().map(NodeId::as_str)).join(separator)
 }
 
 /// Returns the nodes that replicate this primary, or will do so once they learn of its promotion.

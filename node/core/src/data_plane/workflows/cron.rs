@@ -302,7 +302,9 @@ fn cron(plane: &mut DataPlane) {
 fn poll_lost_data(plane: &mut DataPlane) {
     let (lost_data, outbox) = (&mut plane.persistence.lost_data, &mut plane.outbox);
     let (settings, primary) = (&plane.env.settings, &mut plane.replication.primary);
-    lost_data.poll(&plane.env.view, settings, primary, outbox);
+    let facts = (plane.clients.management.as_ref()).and_then(|managed| managed.facts.as_ref());
+    let lacks_majority = facts.is_some_and(|facts| facts.record.is_some() && !facts.has_majority());
+    lost_data.poll(&plane.env.view, settings, lacks_majority, primary, outbox);
     if let Some(request) = lost_data.poll_request(settings, outbox.now.instant) {
         let stream = &mut plane.replication.stream;
         send_failover_command(

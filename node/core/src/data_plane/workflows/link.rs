@@ -35,6 +35,7 @@ impl ReplicaEventHandler for DataPlane {
             upstream.link.announce_comparison();
             let is_empty = self.keyspace.total_keys() == 0;
             upstream.link.announce_no_keys(is_empty);
+            upstream.link.announce_lost_aof(upstream.has_lost_aof);
             let (address, env) = ((upstream.host.as_str(), upstream.port), &mut self.env);
             let member = MemberLogin::at(address, &env.config, &env.view, &mut env.rng);
             upstream.connect(expected, member, &mut self.outbox);

@@ -15,10 +15,9 @@ use crate::harness::workloads::{PROXY_USER, Sizes, Tally, Witnesses};
 const CONF: &str = include_str!("recommended.conf");
 /// The factor by which all [`TIMERS`] are shorter than in production.
 const SPEEDUP: u64 = 10;
-const TIMERS: [&str; 14] = [
+const TIMERS: [&str; 13] = [
     "cluster-autopilot-grace",
     "cluster-blacklist-ttl",
-    "cluster-lost-data-patience",
     "cluster-manual-failover-timeout",
     "cluster-node-timeout",
     "cluster-replica-migration-delay",

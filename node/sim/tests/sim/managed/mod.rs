@@ -22,6 +22,7 @@ mod database_limit;
 mod durability;
 mod full;
 mod health;
+mod lost_data;
 mod memory;
 mod one_server;
 mod thaw;

@@ -115,6 +115,12 @@ impl Failover {
             }
             return Ok(());
         }
+        // No running replica has any data that this primary lacks.
+        if primary.status.awaits_copies {
+            self.promotions
+                .push(Promotion::new(primary, Some(primary.id)));
+            return Ok(());
+        }
         let chosen = match is_stopped(&primary) {
             true => newest(cluster, primary, self.unclean),
             false => {
@@ -175,6 +181,16 @@ impl Failover {
         first!(await_up(node));
         let primary = cluster.primary_of(node);
         let (name, old) = (node.name(), primary.name());
+        if primary.status.awaits_copies {
+            if !self.unclean || primary.id != node.id {
+                refuse!(
+                    "The primary {old} has lost its data, and waits for nodes that may still have \
+                     it. Start them with their files. To accept the loss instead, run shoal \
+                     failover with --unclean, and without --to"
+                );
+            }
+            return Ok(Next::Step(Step::PromoteUnclean(name)));
+        }
         match (is_stopped(&primary), self.force) {
             (false, _) if primary.id == node.id => return Ok(Next::Done),
             (false, Force::None) => return Ok(promote(cluster, node)),
@@ -294,9 +310,9 @@ pub(super) fn was_member(cluster: &Cluster, id: NodeId) -> bool {
     sets.flat_map(|it| &it.members).any(|it| it == id.as_str())
 }
 
-/// Returns `true` if a primary is down, or has restarted and waits for a promotion.
+/// Returns `true` if a primary is down, or has restarted and waits for a promotion or for its data.
 pub(super) fn is_stopped(primary: &&Node) -> bool {
-    !primary.is_up() || primary.awaits_promotion()
+    !primary.is_up() || primary.awaits_promotion() || primary.status.awaits_copies
 }
 
 fn no_candidate(primary: &Node) -> String {

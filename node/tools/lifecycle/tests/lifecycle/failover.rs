@@ -284,6 +284,32 @@ fn forced_failover_stops_if_its_replica_has_lost_data_since_the_plan() {
 }
 
 #[test]
+fn primary_that_awaits_a_copy_serves_only_after_an_unclean_failover() {
+    let mut harness = crate::lock::managed(1, [A, C, D]);
+    harness.kill(E);
+    harness.kill(B);
+    harness
+        .world
+        .lose_files(B, |path| !path.starts_with("nodes.conf"));
+    (harness.world).append_conf(B, "\nappendonly yes\ncluster-lost-data-patience auto\n");
+    harness.world.restart(B).unwrap();
+    harness.world.run_for(Duration::from_secs(70)).unwrap();
+    harness.writer = Writer::new();
+    let forced = goal(Shards::Stopped, Force::Election);
+    harness.assert_refused(&forced, "has lost its data");
+    let warnings = harness.plan(&unclean(Shards::Stopped)).warnings.join("\n");
+    assert!(warnings.contains("may have newer data"), "{warnings}");
+    let trace = harness.run(&unclean(Shards::Stopped), |_, _| true);
+    assert_eq!(trace.kinds(), "promote-unclean");
+    trace.result.unwrap().unwrap();
+    assert!(
+        harness
+            .command(B, "CLUSTER INFO")
+            .contains("cluster_state:ok")
+    );
+}
+
+#[test]
 fn failover_that_can_promote_no_node_fails() {
     let mut harness = Harness::with_voters(1, [A, C, D]);
     harness.make_arbiter(X);

@@ -54,6 +54,7 @@ pub(super) fn persistence(plane: &DataPlane) -> Lines {
         lines.extend(lines! { "aof_stalled": 1 });
     }
     lines.extend(plane.persistence.set_aside.lines(&plane.env.config));
+    lines.extend(plane.persistence.lost_data.lines());
     let full_resync = || {
         let upstream = plane.replication.upstream.as_ref();
         upstream?.incoming.as_ref()?.load_progress()
