@@ -22,6 +22,7 @@ impl SimulatedProxy {
     pub(crate) fn new(now: Instant, seed: u64, splits_transactions: bool) -> Self {
         let mut config = Config::new(Address::new(HostId(0).ip().to_string(), 7000));
         (config.protected_mode, config.splits_transactions) = (false, splits_transactions);
+        config.splits_commands = true;
         Self {
             proxy: Proxy::new(config, now, seed),
             opening: BTreeMap::new(),

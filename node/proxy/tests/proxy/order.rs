@@ -1,9 +1,7 @@
 //! Rules 2 and 3: dependent commands stay in order, also when a node rejects one of them.
 
-use shoal_proxy::Order;
-
-use crate::harness::{Fault, State};
-use crate::{on_both, on_both_with, redis, shoal};
+use crate::harness::{Cluster, Driver, Fault, State};
+use crate::{on_both, redis, shoal};
 
 #[test]
 fn commands_for_different_slots_run_in_parallel_and_reply_in_order() {
@@ -35,17 +33,32 @@ fn many_replies_that_arrive_before_the_first_keep_their_order() {
 
 #[test]
 fn command_in_strict_order_waits_for_the_replies_from_other_nodes() {
-    on_both_with(
-        |config| config.order = Order::Strict,
-        |mut net| {
-            let client = net.client();
-            net.cluster.nodes[0].state = State::Frozen;
-            assert_eq!(net.call(client, "LPUSH a 1; LPUSH b 2"), "");
-            assert_eq!(net.cluster.executed, [""; 0]);
-            net.cluster.nodes[0].state = State::Up;
-            assert_eq!(net.wait(client, 0), "1; 2");
-        },
-    );
+    for knows_ordered in [true, false] {
+        let cluster = Cluster::new(3, knows_ordered);
+        // `client` opens the links with split commands.
+        let mut net = Driver::with_defaults(cluster, |config| config.splits_commands = true);
+        let client = net.client();
+        net.cluster.nodes[0].state = State::Frozen;
+        assert_eq!(net.call(client, "LPUSH a 1; LPUSH b 2"), "");
+        assert_eq!(net.cluster.executed, [""; 0]);
+        net.cluster.nodes[0].state = State::Up;
+        assert_eq!(net.wait(client, 0), "1; 2");
+    }
+}
+
+#[test]
+fn command_across_slots_is_not_split_by_default() {
+    for shards in [1, 3] {
+        let mut cluster = Cluster::new(shards, true);
+        for command in ["MSET a 1 b", "DEL a b", "MGET a b"] {
+            cluster.nodes[0].always(command, Fault::reject("CROSSSLOT"));
+        }
+        let mut net = Driver::with_defaults(cluster, |_| {});
+        let client = net.connect();
+        let replies = net.call(client, "MSET a 1 b 2; DEL a b; MGET a b; SET a 1");
+        assert_eq!(replies, "-CROSSSLOT; -CROSSSLOT; -CROSSSLOT; OK");
+        assert_eq!(net.cluster.executed, ["0: SET a 1"]);
+    }
 }
 
 #[test]

@@ -41,8 +41,17 @@ pub(crate) struct Driver {
 }
 
 impl Driver {
-    /// Starts a proxy with a hold timeout of two seconds, and lets it read the topology.
+    /// Like [`Self::with_defaults`], but splits commands and orders them only by slot, so that a
+    /// client can have requests in flight to several nodes.
     pub(crate) fn new(cluster: Cluster, configure: impl FnOnce(&mut Config)) -> Self {
+        Self::with_defaults(cluster, |config| {
+            (config.order, config.splits_commands) = (shoal_proxy::Order::Slot, true);
+            configure(config);
+        })
+    }
+
+    /// Starts a proxy with a hold timeout of two seconds, and lets it read the topology.
+    pub(crate) fn with_defaults(cluster: Cluster, configure: impl FnOnce(&mut Config)) -> Self {
         let mut config = Config::new(Cluster::address(0));
         config.hold_timeout = Duration::from_secs(2);
         configure(&mut config);
