@@ -52,3 +52,26 @@ fn quick_restart_of_a_replica_with_fewer_databases_closes_them() {
         text(world, primary, &["SELECT", "1"]).contains("DB index is out of range")
     });
 }
+
+#[test]
+fn client_that_has_selected_a_database_cannot_write_once_a_replica_lacks_it() {
+    let lines = "appendonly yes\ncluster-replica-no-failover yes\ncluster-databases 4\n";
+    let mut world = cluster(3, 3, 1, lines);
+    let primary = world.owner_of(b"k").unwrap();
+    world.run_for(Duration::from_secs(5)).unwrap();
+    let client = world.connect(primary).unwrap();
+    assert_eq!(text_on(&mut world, client, &["SELECT", "1"]), "OK");
+    let replica = world.hosts().into_iter().find(|host| *host != primary);
+    restart_with(&mut world, replica.unwrap(), 1);
+    wait_for(&mut world, "the limit", |world| {
+        text(world, primary, &["SELECT", "1"]).contains("DB index is out of range")
+    });
+    let script = ["EVAL", "return redis.call('SET', KEYS[1], 'v')", "1", "k"];
+    for command in [&["SET", "k", "v"][..], &script] {
+        let reply = text_on(&mut world, client, command);
+        assert!(reply.contains("DB index is out of range"), "{reply}");
+    }
+    assert_eq!(text_on(&mut world, client, &["EXISTS", "k"]), "0");
+    assert_eq!(text_on(&mut world, client, &["SELECT", "0"]), "OK");
+    assert_eq!(text_on(&mut world, client, &["SET", "k", "v"]), "OK");
+}
