@@ -113,7 +113,7 @@ impl Client {
     async fn pipeline(&mut self, keys: &[String]) -> Outcome<usize> {
         match self {
             Self::Shoal(client) => {
-                let mut pipeline = client.pipeline();
+                let mut pipeline = client.pipeline().ordered_per_key();
                 for key in keys {
                     pipeline.add(("SET", key, VALUE)).add(("GET", key));
                 }

@@ -14,7 +14,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let seed = seed.ok_or("usage: pipeline <host:port>")?.parse()?;
     let client = Builder::new(Config::new(seed)).connect().await?;
 
-    let mut pipeline = client.pipeline();
+    // The keys are independent, so the shards may work in parallel.
+    let mut pipeline = client.pipeline().ordered_per_key();
     for number in 0..10_000 {
         let key = format!("pipeline:{number}");
         pipeline.add(("SET", &key, number)).add(("GET", &key));

@@ -198,6 +198,7 @@ fuzz_target!(|data: &[u8]| {
         return;
     };
     let mut config = Config::new(Address::new("h", 1));
+    config.strict_order = false;
     config.read_from_replicas = flags & 1 != 0;
     config.credentials = (flags & 2 != 0).then(|| Credentials::password("secret"));
     if flags & 4 != 0 {

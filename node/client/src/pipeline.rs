@@ -1,4 +1,4 @@
-//! Batches of independent commands.
+//! Batches of commands.
 
 use std::fmt;
 
@@ -11,13 +11,16 @@ use crate::{Command, Error, FromReply, ToArgs};
 
 /// Commands that are sent together, each to the owner of its keys.
 ///
-/// Commands for one key execute in order. A pipeline is not atomic: a command that fails does not
-/// stop the others. Running the pipeline empties it, so that it can be used again.
+/// The commands execute in order. With several shards, that costs a round trip whenever the slot
+/// changes, which [`Self::ordered_per_key`] avoids. A pipeline is not atomic: a command that fails
+/// does not stop the others. Running the pipeline empties it, so that it can be used again.
 pub struct Pipeline {
     handle: Handle,
     requests: Vec<Request>,
     effects: Vec<Effect>,
+    /// The order that the commands need even if the pipeline is not strict.
     order: Order,
+    is_strict: bool,
     /// The error for the first command that cannot be part of a pipeline.
     refusal: Option<Error>,
     scratch: Command,
@@ -30,9 +33,18 @@ impl Pipeline {
             requests: Vec::new(),
             effects: Vec::new(),
             order: Order::Shared,
+            is_strict: true,
             refusal: None,
             scratch: Command::new(()),
         }
+    }
+
+    /// Lets the shards work in parallel. Only the commands for one key then execute in order, so
+    /// another client can see the effect of a command before that of an earlier one.
+    #[must_use]
+    pub const fn ordered_per_key(mut self) -> Self {
+        self.is_strict = false;
+        self
     }
 
     /// Appends a command. A blocking command, or one for all nodes of a cluster, makes the whole
@@ -86,7 +98,10 @@ impl Pipeline {
     async fn run(&mut self) -> Result<impl Iterator<Item = (Effect, Answer)> + use<>, Error> {
         let requests = std::mem::take(&mut self.requests);
         let effects = std::mem::take(&mut self.effects);
-        let order = std::mem::take(&mut self.order);
+        let order = match std::mem::take(&mut self.order) {
+            _ if self.is_strict => Order::AcrossSlots,
+            order => order,
+        };
         let sequence = match order {
             Order::Shared => 0,
             Order::Own | Order::AcrossSlots => self.handle.new_sequence(),

@@ -57,8 +57,8 @@ pub(crate) enum Order {
     Shared,
     /// Those of the pipeline for the same slot.
     Own,
-    /// All of the pipeline, because a command links keys whose names have different slots. A node
-    /// executes it in an unsharded database, or with `cluster-allow-cross-slot-keys`.
+    /// All of the pipeline. A command that links keys whose names have different slots always needs
+    /// this. A node executes it in an unsharded database, or with `cluster-allow-cross-slot-keys`.
     AcrossSlots,
 }
 

@@ -21,7 +21,9 @@ fn pipeline(c: &mut Criterion) {
             .map(|number| format!("key:{number:06}"))
             .collect();
         let replies = REPLY.repeat(depth);
-        let mut client = ClusterClient::new(Config::new(Address::new("127.0.0.1", 7000)), 1, NOW);
+        let mut config = Config::new(Address::new("127.0.0.1", 7000));
+        config.strict_order = false;
+        let mut client = ClusterClient::new(config, 1, NOW);
         let Some(Event::Connect { connection, .. }) = client.poll_event() else {
             unreachable!("a new client connects to its seed node");
         };

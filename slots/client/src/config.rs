@@ -65,6 +65,10 @@ pub struct Config {
     pub max_backoff: Duration,
     /// The minimum time between two refreshes of the slot map. Default: 200 milliseconds.
     pub min_refresh_interval: Duration,
+    /// Whether every request is [ordered across slots](crate::Request::across_slots). If not, only
+    /// the requests for one key execute in submission order, and the shards work in parallel.
+    /// Default: `true`.
+    pub strict_order: bool,
     /// Whether replies are returned in submission order. If not, each is returned as soon as its
     /// request finishes, so a slow node does not delay the replies of other nodes. Default: `true`.
     pub ordered_replies: bool,
@@ -112,6 +116,7 @@ impl Config {
             min_backoff: Duration::from_millis(8),
             max_backoff: Duration::from_millis(512),
             min_refresh_interval: Duration::from_millis(200),
+            strict_order: true,
             ordered_replies: true,
             limits_per_node: false,
             max_requests: 16_384,

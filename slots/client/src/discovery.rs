@@ -152,6 +152,10 @@ impl Discovery {
     }
 
     /// Applies a MOVED reply. If it changes the map, other slots have probably moved too.
+    pub(crate) fn has_one_shard(&self) -> bool {
+        self.map.primaries().take(2).count() == 1
+    }
+
     pub(crate) fn handle_moved(&mut self, slot: Slot, owner: Address) {
         self.wanted |= self.map.patch(slot, owner) != Patch::Unchanged;
     }

@@ -11,12 +11,17 @@
 //!    that has passed a write, its reply is discarded and the read is repeated.
 //! 4. A request for a whole slot is in flight together with others only if all are read-only,
 //!    because rule 3 needs to know the keys.
+//!
+//! The requests of a sequence that are ordered across slots share one lane, and count as requests
+//! for one key. So that a redirection does not make them fail by rule 3, they are in flight together
+//! only if a node would redirect either all or none: if they have the same slot, or have keys in a
+//! cluster with one shard.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
-use shoal_slots::Instant;
+use shoal_slots::{Instant, Slot};
 
 use crate::request::Target;
 use crate::{ConnectionId, Request, RequestId};
@@ -25,6 +30,8 @@ use crate::{ConnectionId, Request, RequestId};
 pub(crate) struct Lane {
     /// The connection of the requests in flight.
     connection: Option<ConnectionId>,
+    /// The slot of the last request that was sent.
+    pub(crate) last_slot: Option<Slot>,
     in_flight: u32,
     writes_in_flight: u32,
     whole_slot_in_flight: u32,
@@ -48,6 +55,7 @@ impl<'a> Access<'a> {
     pub(crate) fn of(request: &'a Request) -> Self {
         Self {
             keys: match &request.target {
+                _ if request.spans_slots => &[0],
                 Target::Key(_, hash) => core::slice::from_ref(hash),
                 Target::Keys(_, hashes) => hashes,
                 _ => &[],
@@ -84,6 +92,10 @@ impl Lane {
         let whole_slot = access.whole_slot || self.whole_slot_in_flight > 0;
         let conflicts = self.in_flight > 0 && whole_slot && (access.write || self.has_writes());
         !self.paused && self.recovery.is_none() && !conflicts
+    }
+
+    pub(crate) const fn has_requests_in_flight(&self) -> bool {
+        self.in_flight > 0
     }
 
     pub(crate) const fn has_writes(&self) -> bool {

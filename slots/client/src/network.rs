@@ -79,7 +79,7 @@ impl Network {
         lane: &mut Lane,
     ) -> Result<bool, Cause> {
         let access = Access::of(&pending.request);
-        if !lane.admits(access) {
+        if !lane.admits(access) || self.could_be_redirected_apart(&pending.request, lane) {
             return Ok(false);
         }
         let connection = self.connection_for(now, pending, lane)?;
@@ -95,6 +95,7 @@ impl Network {
         if !lane.try_begin(connection, access) {
             return Ok(false);
         }
+        lane.last_slot = pending.request.target.slot();
         pending.attempt = Some(Attempt {
             connection,
             start: open.send(now, id, &pending.request, pending.is_asking()),
@@ -108,6 +109,17 @@ impl Network {
             open.send_command(now, Origin::RoleCheck, &[b"HELLO"]);
         }
         Ok(true)
+    }
+
+    /// Returns whether a node could redirect the requests in flight, and still execute `request`.
+    fn could_be_redirected_apart(&self, request: &Request, lane: &Lane) -> bool {
+        if !request.spans_slots || !lane.has_requests_in_flight() || self.config.standalone {
+            return false;
+        }
+        match (lane.last_slot, request.target.slot()) {
+            (Some(last), Some(slot)) => last != slot && !self.discovery.has_one_shard(),
+            (last, slot) => last != slot,
+        }
     }
 
     fn connection_for(
@@ -124,7 +136,7 @@ impl Network {
             // Requests without keys stay in order on one connection, until its node is replaced.
             let current = lane.connection().and_then(|id| self.pool.get(id));
             let fallback = self.discovery.node_for(None, false);
-            if current.is_none_or(|open| open.address() != fallback) {
+            if !request.spans_slots && current.is_none_or(|open| open.address() != fallback) {
                 lane.leave_connection();
             }
         }

@@ -228,9 +228,9 @@ impl Request {
         self
     }
 
-    /// Orders a request with keys with the other such requests of its sequence, whatever their slots.
-    /// The slot of a key's name does not separate keys in an unsharded database.
-    #[doc(hidden)]
+    /// Orders the request with the other such requests of its sequence, whatever their keys, as
+    /// [`strict_order`](crate::Config::strict_order) does for all. With several shards, that costs a
+    /// round trip whenever the slot changes.
     #[must_use]
     pub const fn across_slots(mut self, spans_slots: bool) -> Self {
         self.spans_slots = spans_slots;

@@ -50,10 +50,10 @@ enum LaneKey {
 
 impl LaneKey {
     fn of(id: RequestId, request: &Request) -> Self {
-        let slot = match request.target.slot() {
+        let slot = match request.spans_slots {
             // Any slot will do, if it is always the same.
-            Some(_) if request.spans_slots => Slot::new(0),
-            slot => slot,
+            true => Slot::new(0),
+            false => request.target.slot(),
         };
         match request.is_exclusive() || request.target.is_fixed() {
             true => Self::Own(id),
@@ -76,9 +76,10 @@ impl Scheduler {
     pub(crate) fn submit(
         &mut self,
         now: Instant,
-        request: Request,
+        mut request: Request,
         network: &mut Network,
     ) -> Result<RequestId, Full> {
+        request.spans_slots |= network.config.strict_order;
         let account = network.account_of(&request);
         let (id, pending) = self.window.push(now, request, account, &network.config)?;
         if !pending.request.is_supported(network.config.protocol) {

@@ -10,6 +10,7 @@ use super::address;
 /// Returns settings in which `late_after`, the timeouts and `retry_timeout` are in ascending order.
 pub fn configure(draw: &mut Draw) -> Config {
     let mut config = Config::new(address(draw.below(5)));
+    config.strict_order = false;
     config.credentials = draw.maybe(|draw| match draw.flag() {
         true => Credentials::password("secret"),
         false => Credentials::user("app", "secret"),

@@ -65,6 +65,8 @@ impl Engine {
         runtime: runtime::Handle,
     ) -> Self {
         (config.ordered_replies, config.limits_per_node) = (false, true);
+        // Each pipeline orders its own requests.
+        config.strict_order = false;
         // The pushes are drained after each read.
         config.max_pushes = usize::MAX;
         Self {

@@ -51,6 +51,30 @@ fn commands_with_two_keys_take_no_more_round_trips_than_those_with_one() {
 }
 
 #[test]
+fn pipeline_keeps_its_order_across_shards_unless_it_is_ordered_per_key() {
+    simulate(1, 3, async |network| {
+        let client = network.client().await;
+        let per_key = client.pipeline().ordered_per_key();
+        for (mut pipeline, early) in [(client.pipeline(), 0), (per_key, 1)] {
+            client.query::<()>(("DEL", "b")).await.unwrap();
+            let owner = network.owner_of("a");
+            network.command(owner, "CLIENT PAUSE 100000 WRITE");
+            pipeline.add(("SET", "a", 1)).add(("LPUSH", "b", "a"));
+            let reader = async {
+                tokio::time::sleep(10 * TICK).await;
+                let length = client.query(("LLEN", "b")).await;
+                network.command(owner, "CLIENT UNPAUSE");
+                length
+            };
+            assert_eq!(
+                tokio::join!(pipeline.query::<()>(), reader),
+                (Ok(()), Ok(early))
+            );
+        }
+    });
+}
+
+#[test]
 fn pipeline_keeps_its_order_in_an_unsharded_database() {
     const MANAGED: &str = "cluster-managed yes\ncluster-name test\ncluster-databases 2\n\
         cluster-auth require\ncluster-auth-secret 0123456789abcdef0123456789abcdef";

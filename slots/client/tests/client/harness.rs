@@ -24,6 +24,7 @@ impl Harness {
     /// Creates a client with the seed node 1.
     pub(crate) fn unconnected(configure: impl FnOnce(&mut Config)) -> Self {
         let mut config = Config::new(address(1));
+        config.strict_order = false;
         // Keep CLUSTER SLOTS out of the scripts of tests that are not about refreshing.
         config.min_refresh_interval = Duration::from_secs(3600);
         configure(&mut config);

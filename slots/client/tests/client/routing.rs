@@ -147,6 +147,23 @@ fn rejected_request_fails_if_a_later_write_to_its_key_was_executed() {
 }
 
 #[test]
+fn request_waits_for_earlier_ones_in_other_slots_by_default() {
+    let defaults = shoal_client::Config::new(address(1));
+    let mut h = Harness::with(|config| config.strict_order = defaults.strict_order);
+    // The first two keys have the same owner, until the node redirects one of them.
+    for line in ["SET a 1", "SET foo 1", "SET b 1"] {
+        h.submit(request(line));
+    }
+    assert_eq!(h.sent(1), [""; 0]);
+    h.exchange(2, &["SET a 1"], MOVED_A);
+    h.exchange(1, &["SET a 1"], ":1\r\n");
+    assert_eq!(h.sent(1), [""; 0]);
+    h.exchange(2, &["SET foo 1"], ":2\r\n");
+    h.exchange(1, &["SET b 1"], ":3\r\n");
+    assert_eq!(h.results(), integers([1, 2, 3]));
+}
+
+#[test]
 fn read_that_passes_a_rejected_write_is_repeated_after_it() {
     let mut h = Harness::new();
     h.submit(request("INCR a"));

@@ -44,6 +44,7 @@ impl Simulation {
     /// cluster, and checks that new requests succeed.
     fn run(seed: u64, faults: bool) -> Self {
         let mut config = Config::new(address(1));
+        config.strict_order = false;
         config.read_from_replicas = seed.is_multiple_of(2);
         config.max_requests = 40;
         config.limits_per_node = seed.is_multiple_of(3);
