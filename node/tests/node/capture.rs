@@ -232,11 +232,11 @@ fn snapshot_and_transactions_of_redis_and_valkey_reproduce_the_dataset() {
     with_each_peer(check_dataset_is_reproduced);
 }
 
-/// Returns the number of replicas that the server counts while a passive capture follows it.
-fn replicas_with_passive_capture(program: &Path) -> String {
-    let (server, mut config) = (start(program), Config::default());
-    config.passive = true;
-    let (mut follower, mut client) = (Follower::new(&server, config, None), server.client());
+/// Returns the number of replicas that the server counts while a default capture follows it.
+fn replicas_with_capture(program: &Path) -> String {
+    let server = start(program);
+    let mut follower = Follower::new(&server, Config::default(), None);
+    let mut client = server.client();
     follower.snapshot();
     client.ok(&["SET", "k", "1"]);
     assert_eq!(follower.transaction().0, "[0] SET k 1");
@@ -245,10 +245,14 @@ fn replicas_with_passive_capture(program: &Path) -> String {
 }
 
 #[test]
+fn default_capture_is_no_replica_for_shoal() {
+    assert_eq!(replicas_with_capture(&shoal()), "0");
+}
+
+#[test]
 #[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
-fn passive_capture_works_everywhere_and_is_no_replica_for_shoal() {
-    assert_eq!(replicas_with_passive_capture(&shoal()), "0");
-    with_each_peer(|program| assert_eq!(replicas_with_passive_capture(program), "1"));
+fn default_capture_is_a_replica_for_redis_and_valkey() {
+    with_each_peer(|program| assert_eq!(replicas_with_capture(program), "1"));
 }
 
 fn check_saved_position_resumes(program: &Path) {
@@ -323,6 +327,7 @@ fn check_credentials_and_wait(program: &Path) {
     run(&mut client, &["AUTH other"]);
     let with_password = |password: &str| {
         let mut config = Config::default();
+        config.passive = false;
         config.credentials = Some(Credentials {
             user: Some("capture".into()),
             password: password.into(),
@@ -351,7 +356,7 @@ fn check_credentials_and_wait(program: &Path) {
 }
 
 #[test]
-fn capture_needs_credentials_and_counts_as_a_replica_for_wait() {
+fn capture_needs_credentials_and_counts_for_wait_unless_it_is_passive() {
     check_credentials_and_wait(&shoal());
 }
 

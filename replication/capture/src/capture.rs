@@ -311,7 +311,7 @@ pub struct Config {
     pub keep_module_values: bool,
     /// Whether a Shoal server must not treat the capture as a replica. The capture then does not
     /// count for `WAIT` or `min-replicas-to-write`, and its lag delays no write, failover or
-    /// shutdown. Redis and Valkey ignore this. Defaults to `false`.
+    /// shutdown. Redis and Valkey ignore this. Defaults to `true`.
     pub passive: bool,
     /// Whether the keys of a snapshot are returned as [`Change::KeyPart`], so that the capture never
     /// holds a large value. Implies [`Self::keep_encoding`]. Defaults to `false`.
@@ -327,7 +327,7 @@ impl Default for Config {
             keep_encoding: false,
             keep_extended_streams: false,
             keep_module_values: false,
-            passive: false,
+            passive: true,
             keep_parts: false,
         }
     }

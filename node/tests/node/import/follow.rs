@@ -631,3 +631,19 @@ fn follow_refuses_to_flush_its_own_source() {
     assert_contains!(output, "is a node of the target");
     assert_eq!(cluster.size(), 1);
 }
+
+#[test]
+fn follow_does_not_count_as_a_replica_of_its_source() {
+    let setup = Setup::new(&shoal());
+    let mut follower = setup.follow_until_ready(&[]);
+    let mut client = setup.source.client().long_timeout();
+    client.ok(&["SET", "key", "1"]);
+    setup.wait_for_copy("key", "1");
+    assert_eq!(client.info_number("connected_slaves"), 0);
+    assert_eq!(client.text(&["WAIT", "1", "100"]), "0");
+    assert_eq!(client.text(&["WAITAOF", "0", "1", "100"]), "0 0");
+    assert_contains!(client.text(&["FAILOVER"]), "requires connected replicas");
+    client.ok(&["CONFIG", "SET", "min-replicas-to-write", "1"]);
+    assert_contains!(client.text(&["SET", "key", "2"]), "NOREPLICAS");
+    follower.cut_over();
+}

@@ -153,7 +153,7 @@ fn loss_before_the_snapshot_of_a_second_copy_fails_and_keeps_the_first() {
     let mut follower = Follower::start_until_ready(source.port, target.0[0].port, &["--keep-copy"]);
     source.ok(&["CONFIG", "SET", "repl-diskless-sync-delay", "600"]);
     start_over(&source, &target);
-    (source.client()).wait_for_text(&["INFO", "replication"], "state=wait_bgsave");
+    source.wait_for_text(&["INFO", "stats"], "sync_full:2");
     source.kill();
     let _ = std::fs::remove_file(source.file("dump.rdb"));
     source.restart();

@@ -252,7 +252,6 @@ fn slot_that_leaves_and_returns_unobserved_has_the_writes_of_both_owners() {
     let mut it = Setup::start(&shoal(), &["--keep-copy"]);
     it.follower.signal("STOP");
     for node in &it.source.nodes {
-        // CLUSTER SETSLOT would wait for the stopped import.
         node.text(&words("CLIENT KILL TYPE replica"));
     }
     for (from, to, key) in [(0, 1, "{b}1"), (1, 0, "{b}2")] {

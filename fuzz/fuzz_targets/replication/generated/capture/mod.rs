@@ -24,7 +24,7 @@ pub fn check(draw: &mut Draw) {
         (config.timeout, config.change_len_max),
         (ms(60_000), 1 << 30)
     );
-    assert!(!config.keep_encoding && !config.keep_parts && !config.passive);
+    assert!(!config.keep_encoding && !config.keep_parts && config.passive);
     assert!(!config.keep_module_values && !config.keep_extended_streams);
     (config.keep_encoding, config.keep_parts) = (draw.one_in(3), draw.one_in(3));
     (config.keep_module_values, config.keep_extended_streams) = (draw.flag(), draw.flag());

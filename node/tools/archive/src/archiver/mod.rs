@@ -225,7 +225,6 @@ impl Archiver {
             .snapshot_interval
             .min(config.keep_for.unwrap_or(Duration::MAX));
         let mut read = ReadConfig::new(config.node.clone());
-        read.capture.passive = true;
         read.capture.keep_parts = true;
         read.capture.keep_extended_streams = true;
         read.capture.keep_module_values = true;
