@@ -143,6 +143,11 @@ fn follow_of_a_valkey_cluster_survives_its_failover_and_ends_with_identical_data
     let mut follower = Follower::start_example(heading, source[0].port, target.0[0].port);
     follower.wait_until_ready();
 
+    // A failover that loses writes would stop the import.
+    source[0].ok(&["CLIENT", "PAUSE", "600000", "WRITE"]);
+    let offset = |node: &Node| node.client().info_number("master_repl_offset");
+    let last = offset(&source[0]);
+    wait_long("the replica", || offset(&source[2]) >= last);
     source[0].kill();
     source[2].ok(&["CLUSTER", "FAILOVER", "TAKEOVER"]);
     follower.wait_for("has failed over to");

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::Cluster;
 use super::follower::{Follower, Writer};
 use crate::harness::cluster::{self, Node, wait_long};
-use crate::harness::{Server, peers, request, shoal};
+use crate::harness::{Server, peers, request, shoal, with_each_peer, words};
 
 const OPTIONS: [&str; 4] = ["--save", "", "--repl-diskless-sync-delay", "0"];
 
@@ -83,7 +83,7 @@ fn follow_of_a_source_that_restarts_empty_warns_or_fails_and_keeps_the_copy() {
     for (keeps, starts_over) in [(true, false), (true, true), (false, false)] {
         let (mut source, target) = (Server::start(&OPTIONS), Cluster::start());
         source.ok(&["MSET", "a", "1", "b", "2", "c", "3"]);
-        let options: &[&str] = if keeps { &["--keep-copy"] } else { &[] };
+        let options: &[&str] = if keeps { &[] } else { &["--accept-loss"] };
         let mut follower = Follower::start_until_ready(source.port, target.0[0].port, options);
         source.kill();
         if starts_over {
@@ -118,6 +118,108 @@ fn follow_keeps_the_copy_after_a_loss_that_clients_have_refilled() {
     assert_eq!(target.text(&["GET", "key"]), "value");
 }
 
+/// Kills and starts `source` while the import is stopped. `damage` runs in between, and `refill` is
+/// a command for the new process.
+fn restart_unseen(source: &mut Server, follower: &Follower, damage: fn(&Server), refill: &str) {
+    follower.signal("STOP");
+    source.kill();
+    damage(source);
+    source.restart();
+    source.wait_for_text(&["INFO"], "\nloading:0");
+    source.text(&words(refill));
+    follower.signal("CONT");
+}
+
+fn delete_files(source: &Server) {
+    let _ = std::fs::remove_file(source.file("dump.rdb"));
+    let _ = std::fs::remove_dir_all(source.file("appendonlydir"));
+}
+
+fn check_hidden_losses(program: &Path) {
+    let keep_files: fn(&Server) = |_| {};
+    for (has_aof, damage, refill) in [
+        // Clients create every key again, so neither the names nor their number show the loss.
+        ("no", delete_files as fn(&Server), "MSET a 0 b 0 c 0"),
+        ("no", keep_files, "PING"),
+        ("yes", delete_files, "MSET w 0 x 0 y 0 z 0"),
+    ] {
+        let options = [&OPTIONS[..], &["--appendonly", has_aof]].concat();
+        let (mut source, target) = (Server::start_program(program, &options), Cluster::start());
+        source.ok(&words("MSET a 1 b 1 c 1"));
+        let mut follower = Follower::start_until_ready(source.port, target.0[0].port, &[]);
+        // The process that has sent the snapshot may still run.
+        source.client().wait_for_reply(&["SAVE"], "OK");
+        source.ok(&["SET", "a", "unsaved"]);
+        wait_long("the write", || target.text(&["GET", "a"]) == "unsaved");
+        restart_unseen(&mut source, &follower, damage, refill);
+        follower.press_enter();
+        assert_contains!(follower.expect_exit(1), "lost its data");
+        assert_eq!(target.text(&["GET", "a"]), "unsaved");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn follow_keeps_the_copy_after_a_loss_that_the_number_of_keys_hides() {
+    check_hidden_losses(&shoal());
+}
+
+#[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
+fn follow_of_a_peer_keeps_the_copy_after_a_loss_that_the_number_of_keys_hides() {
+    with_each_peer(check_hidden_losses);
+}
+
+fn check_intact_restarts(program: &Path) {
+    for has_aof in ["no", "yes"] {
+        let persistence = ["--appendonly", has_aof, "--appendfsync", "always"];
+        let options = [&OPTIONS[..], &persistence].concat();
+        let (mut source, target) = (Server::start_program(program, &options), Cluster::start());
+        source.ok(&words("MSET a 1 b 1 c 1"));
+        source.ok(&["SAVE"]);
+        let mut follower = Follower::start_until_ready(source.port, target.0[0].port, &[]);
+        if has_aof == "yes" {
+            source.ok(&["SET", "a", "2"]);
+            wait_long("the write", || target.text(&["GET", "a"]) == "2");
+        }
+        restart_unseen(&mut source, &follower, |_| {}, "SET d 1");
+        follower.cut_over();
+        assert_eq!(target.size(), 4);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn follow_continues_after_a_restart_with_all_data() {
+    check_intact_restarts(&shoal());
+}
+
+#[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
+fn follow_of_a_peer_continues_after_a_restart_with_all_data() {
+    with_each_peer(check_intact_restarts);
+}
+
+#[test]
+#[ignore = "slow"]
+fn follow_keeps_the_writes_that_a_promoted_replica_lacks() {
+    let conf = ["cluster-node-timeout 60000", "repl-diskless-sync-delay 0"];
+    let nodes = Vec::from_iter((0..4).map(|_| Node::start(shoal(), &conf)));
+    let (mut source, target) = (cluster::Cluster::form(nodes).nodes, Cluster::start());
+    source[0].ok(&words("MSET {b}1 x {b}2 x {b}3 x"));
+    wait_long("the replica", || source[2].text(&["DBSIZE"]) == "3");
+    let mut follower = Follower::start_until_ready(source[0].port, target.0[0].port, &[]);
+    source[2].signal("STOP");
+    source[0].text(&words("CLIENT KILL TYPE replica"));
+    source[0].ok(&["SET", "b", "only copy"]);
+    wait_long("the write", || target.size() == 4);
+    source[0].kill();
+    source[2].signal("CONT");
+    source[2].ok(&["CLUSTER", "FAILOVER", "TAKEOVER"]);
+    assert_contains!(follower.expect_exit(1), "its last writes");
+    assert_eq!(target.text(&["GET", "b"]), "only copy");
+}
+
 #[test]
 #[ignore = "slow"]
 fn loss_during_a_snapshot_fails_and_keeps_the_incomplete_copy() {
@@ -128,7 +230,7 @@ fn loss_during_a_snapshot_fails_and_keeps_the_incomplete_copy() {
         client.ok(&["SET", &key.to_string(), &"x".repeat(20_000)]);
     }
     client.ok(&["CONFIG", "SET", "rdb-key-save-delay", "100000"]);
-    let mut follower = Follower::start(source.port, target.0[0].port, &["--keep-copy"]);
+    let mut follower = Follower::start(source.port, target.0[0].port, &[]);
     wait_long("a part of the snapshot", || target.size() > 0);
     follower.signal("STOP");
     let copied = target.size();
@@ -150,7 +252,7 @@ fn loss_during_a_snapshot_fails_and_keeps_the_incomplete_copy() {
 fn loss_before_the_snapshot_of_a_second_copy_fails_and_keeps_the_first() {
     let (mut source, target) = (Server::start(&OPTIONS), Cluster::start());
     source.ok(&["MSET", "a", "1", "b", "2", "c", "3"]);
-    let mut follower = Follower::start_until_ready(source.port, target.0[0].port, &["--keep-copy"]);
+    let mut follower = Follower::start_until_ready(source.port, target.0[0].port, &[]);
     source.ok(&["CONFIG", "SET", "repl-diskless-sync-delay", "600"]);
     start_over(&source, &target);
     source.wait_for_text(&["INFO", "stats"], "sync_full:2");
@@ -173,7 +275,7 @@ fn force_resync(source: &Server, _target: &Cluster) {
     source.client().text(&["CLIENT", "KILL", "TYPE", "replica"]);
 }
 
-/// Starts a source with 20 MB, and an import with `--keep-copy` that is ready.
+/// Starts a source with 20 MB, and an import that is ready.
 fn follow_large_source() -> (Server, Cluster, Follower) {
     let options = ["--rdbcompression", "no", "--enable-debug-command", "yes"];
     let source = Server::start(&[&OPTIONS[..], &options].concat());
@@ -181,7 +283,7 @@ fn follow_large_source() -> (Server, Cluster, Follower) {
     for key in 0..1000 {
         client.ok(&["SET", &key.to_string(), &"x".repeat(20_000)]);
     }
-    let follower = Follower::start_until_ready(source.port, target.0[0].port, &["--keep-copy"]);
+    let follower = Follower::start_until_ready(source.port, target.0[0].port, &[]);
     (source, target, follower)
 }
 

@@ -171,7 +171,7 @@ fn ports(cluster: &Cluster) -> Vec<u16> {
 }
 
 fn move_key_by_key(program: &Path) {
-    let mut it = Setup::start(program, &["--keep-copy"]);
+    let mut it = Setup::start(program, &[]);
     let counters = Counters::start(&it.source);
     counters.wait_for_more_writes();
     it.migrate_keys(0, 1);
@@ -206,7 +206,7 @@ fn key_by_key_move_in_valkey_deletes_only_the_key_that_a_client_has_deleted() {
 
 /// Moves half of a shard's slots away and back. `start` returns the reply to the request.
 fn move_atomically(program: &Path, start: fn(&Node, &Node) -> String) {
-    let mut it = Setup::start(program, &["--keep-copy"]);
+    let mut it = Setup::start(program, &[]);
     let counters = Counters::start(&it.source);
     for (round, [from, to]) in [[0, 1], [1, 0]].into_iter().enumerate() {
         let (from, to) = (&it.source.nodes[from], &it.source.nodes[to]);
@@ -249,7 +249,7 @@ fn atomic_moves_in_redis_delete_no_key() {
 #[test]
 #[ignore = "slow"]
 fn slot_that_leaves_and_returns_unobserved_has_the_writes_of_both_owners() {
-    let mut it = Setup::start(&shoal(), &["--keep-copy"]);
+    let mut it = Setup::start(&shoal(), &[]);
     it.follower.signal("STOP");
     for node in &it.source.nodes {
         node.text(&words("CLIENT KILL TYPE replica"));
@@ -279,7 +279,7 @@ fn user_without_cluster_nodes_follows_a_move() {
 #[test]
 #[ignore = "slow"]
 fn slot_that_is_reassigned_without_its_keys_is_a_loss() {
-    for (options, code, keys) in [(&["--keep-copy"][..], 1, "3"), (&[], 0, "0")] {
+    for (options, code, keys) in [(&[][..], 1, "3"), (&["--accept-loss"], 0, "0")] {
         let mut it = Setup::start(&shoal(), options);
         let (old, new) = (&it.source.nodes[0], &it.source.nodes[1]);
         set_slot(new, "IMPORTING", &old.id());
@@ -297,7 +297,7 @@ fn slot_that_is_reassigned_without_its_keys_is_a_loss() {
 #[ignore = "needs redis-server"]
 fn shard_that_is_lost_while_the_import_starts_over_is_not_hidden_by_its_successor() {
     // The import polls the numbers of keys, so it may not have counted later writes yet.
-    let mut it = Setup::start_after(REDIS_7.require(), &["--keep-copy"], |source| {
+    let mut it = Setup::start_after(REDIS_7.require(), &[], |source| {
         source.nodes[1].ok(&words("MSET {a}1 x {a}2 x {a}3 x"));
     });
     let lost = it.source.nodes[0].id();
@@ -314,24 +314,42 @@ fn shard_that_is_lost_while_the_import_starts_over_is_not_hidden_by_its_successo
 
 #[test]
 #[ignore = "needs redis-server"]
-fn shard_that_restarts_after_a_move_is_copied_again_unless_it_is_empty() {
-    let mut it = Setup::start(REDIS_7.require(), &["--keep-copy"]);
+fn shard_that_restarts_after_a_move_is_copied_again_unless_it_lacks_writes() {
+    let mut it = Setup::start(REDIS_7.require(), &[]);
     it.migrate_keys(0, 1);
     it.assign_slot(1);
     it.wait_until_ready(2);
     it.source.nodes[1].ok(&["SAVE"]);
+    it.source.nodes[1].kill();
+    it.source.nodes[1].restart();
+    it.source.wait_until_healthy();
     it.source.nodes[1].ok(&["SET", "{b}unsaved", "x"]);
     wait_long("the write", || it.target.text(&["DBSIZE"]) == "4");
-    it.source.nodes[1].kill();
-    it.source.nodes[1].restart();
-    it.wait_until_ready(3);
-    it.assert_identical(3);
+    it.assert_identical(4);
 
     it.source.nodes[1].kill();
-    std::fs::remove_file(it.source.nodes[1].file("dump.rdb")).unwrap();
     it.source.nodes[1].restart();
     assert_contains!(it.follower.expect_exit(1), "has lost its data");
-    assert_eq!(it.target.text(&["DBSIZE"]), "3");
+    assert_eq!(it.target.text(&["DBSIZE"]), "4");
+}
+
+#[test]
+#[ignore = "slow"]
+fn refilled_slot_that_moves_key_by_key_from_an_emptied_shard_keeps_its_copy() {
+    let mut it = Setup::start(&shoal(), &[]);
+    it.follower.signal("STOP");
+    it.source.nodes[0].kill();
+    let _ = std::fs::remove_file(it.source.nodes[0].file("dump.rdb"));
+    it.source.nodes[0].restart();
+    it.source.wait_until_healthy();
+    it.source.nodes[0].ok(&words("MSET {b}1 new {b}2 new {b}3 new"));
+    it.migrate_keys(0, 1);
+    it.assign_slot(1);
+    // The import must not get a snapshot of the emptied shard, which would show the loss too.
+    it.source.nodes[0].ok(&words("CONFIG SET repl-diskless-sync-delay 600"));
+    it.follower.signal("CONT");
+    assert_contains!(it.follower.expect_exit(1), "has lost its data");
+    assert_eq!(it.target.text(&["GET", "{b}1"]), "x");
 }
 
 /// Adds a shard, rebalances, and removes the one that the import was started with.
@@ -360,8 +378,7 @@ fn new_and_removed_shards_are_followed_into_an_unsharded_database() {
     let writer = Writer::start(ports(&source), [&["SELECT 3"], WITHIN_SLOTS].concat());
     let counters = Counters::start(&source);
     let seed = &target.nodes[0];
-    let mut follower =
-        Follower::start_until_ready(source.nodes[0].port, seed.port, &["--keep-copy"]);
+    let mut follower = Follower::start_until_ready(source.nodes[0].port, seed.port, &[]);
     writer.wait_for_more_writes();
     let _removed = replace_first_shard(&mut source, &conf);
     drop(writer);

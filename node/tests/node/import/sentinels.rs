@@ -93,7 +93,8 @@ fn follow_survives_the_loss_of_its_sentinel_and_of_the_primary_with_a_partial_re
 fn cut_over_during_a_failover_takes_the_data_of_the_successor_of_a_running_primary() {
     let valkey = valkey();
     let (source, target) = (Deployment::start(valkey), Cluster::start());
-    let mut follower = Follower::start_until_ready(source.sentinels[0].port, target.0[0].port, &[]);
+    let port = source.sentinels[0].port;
+    let mut follower = Follower::start_until_ready(port, target.0[0].port, &["--accept-loss"]);
     let mut old = source.primary.client();
     // The Sentinels cannot demote the old primary, so it keeps accepting writes.
     old.ok(&["ACL", "SETUSER", "default", "-replicaof", "-slaveof"]);

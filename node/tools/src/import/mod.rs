@@ -58,6 +58,12 @@ pub(crate) struct Options {
     /// List what would not be copied, and change nothing.
     #[arg(long)]
     check: bool,
+    /// If the source loses data, delete its copies too, as suits a cache.
+    #[arg(long, conflicts_with = "keep_copy")]
+    accept_loss: bool,
+    /// If the source loses data, fail and keep its copies. This is the default.
+    #[arg(long)]
+    keep_copy: bool,
     /// Print one JSON object per line instead of text.
     #[arg(long)]
     json: bool,
@@ -155,9 +161,6 @@ struct FollowOptions {
         default_value_t = 200
     )]
     quiet_period: u32,
-    /// Fail and keep the copy if the source loses its data, instead of copying that loss.
-    #[arg(long, requires = "enabled")]
-    keep_copy: bool,
     /// Delete all keys and function libraries in the cluster first. Asks on a terminal.
     #[arg(long, requires = "enabled")]
     flush: bool,
@@ -171,7 +174,6 @@ impl FollowOptions {
         let mut config = FollowConfig::default();
         config.auto_cut_over = self.auto_cut_over;
         config.quiet_period = Duration::from_millis(self.quiet_period.into());
-        config.keep_copy = self.keep_copy;
         config.flush = self.flush;
         self.enabled.then_some(config)
     }
@@ -205,6 +207,7 @@ async fn import(
     let node = contact::find_target(&access, address, source::is_file(&options.source)).await?;
     let mut config = options.conflicts.config(&node)?;
     config.is_check = options.check;
+    config.accept_loss = options.accept_loss && !options.keep_copy;
     config.follow = options.follow.config();
     let mut runner = Runner::open(config, access, console).await?;
 

@@ -25,6 +25,8 @@ pub struct ImportConfig {
     pub replace: bool,
     /// Whether existing keys and libraries are kept.
     pub keep: bool,
+    /// Whether to delete the copies of data that the source has lost, instead of failing.
+    pub accept_loss: bool,
     /// The extensions with which the values of modules are compared.
     pub extensions: Extensions,
     /// Whether to list what would not be copied, and change nothing.
@@ -45,6 +47,7 @@ impl ImportConfig {
             map: DatabaseMap::default(),
             replace: false,
             keep: false,
+            accept_loss: false,
             extensions: Extensions::default(),
             is_check: false,
             follow: None,
@@ -60,8 +63,6 @@ pub struct FollowConfig {
     pub auto_cut_over: bool,
     /// The time without writes to the source that the cut-over waits for.
     pub quiet_period: Duration,
-    /// Whether to fail and keep the copy if the source loses its data.
-    pub keep_copy: bool,
     /// Whether the target may have data, which is then deleted.
     pub flush: bool,
 }

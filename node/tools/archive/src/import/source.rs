@@ -160,10 +160,15 @@ impl KeyError {
 
 impl fmt::Display for KeyError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let key: String = self.key.iter().take(100).copied().map(char::from).collect();
-        let (key, database) = (key.escape_debug(), self.database);
-        write!(f, "key '{key}' in database {database}: {}", self.reason)
+        let key = describe_key(self.database, &self.key);
+        write!(f, "key {key}: {}", self.reason)
     }
+}
+
+/// Returns the name and the database of a key for a message.
+pub(super) fn describe_key(database: u32, name: &[u8]) -> String {
+    let name: String = name.iter().take(100).copied().map(char::from).collect();
+    format!("'{}' in database {database}", name.escape_debug())
 }
 
 /// One or more RDB files as the source of an import. The driver reads them.

@@ -25,11 +25,10 @@ fn import(storage: &Rc<MemoryStorage>, replace: bool) -> ArchiveProcess {
     spawn(config, storage, replace.into())
 }
 
-/// Returns an import with `--follow --keep-copy`.
+/// Returns an import with `--follow`.
 fn follow() -> ArchiveProcess {
     let mut follow = FollowConfig::default();
     follow.quiet_period = Duration::from_millis(200);
-    follow.keep_copy = true;
     let mut config = ImportConfig::new(ArchiveProcess::address(TARGET));
     config.follow = Some(follow);
     spawn(config, &Rc::default(), 0)
@@ -183,7 +182,7 @@ fn assert_unseen_handover_keeps_the_copy(is_refilled: bool) {
     world.run_for(Duration::from_secs(10)).unwrap();
     world.command(INTACT, &["MSET", "{c}1", "1", "{c}2", "2"]);
     if !is_refilled {
-        // A start from an outdated file leaves no record, so only the counts show the loss.
+        // A start from an outdated file leaves no record, so only the missing key shows the loss.
         world.command(EMPTIED, &["SAVE"]);
     }
     world.command(EMPTIED, &["SET", "a", "1"]);
@@ -205,8 +204,10 @@ fn assert_unseen_handover_keeps_the_copy(is_refilled: bool) {
         world.command(host, &Vec::from_iter(migrate.split(' ')));
         world.run_for(Duration::from_secs(2)).unwrap();
     }
+    // Only the new owner can show the loss now.
+    world.lose_power(EMPTIED);
 
-    run(&mut process, &mut world, 500);
+    run(&mut process, &mut world, 800);
     let error = process.result.unwrap().unwrap_err().to_string();
     let reason = match is_refilled {
         true => "has started without its data",
@@ -247,8 +248,9 @@ fn new_owner_of_slots_without_keys_does_not_hide_the_loss_of_other_slots() {
             world.command(EMPTIED, &Vec::from_iter(migrate.split(' ')));
             world.run_for(Duration::from_secs(2)).unwrap();
         }
+        world.lose_power(EMPTIED);
 
-        run(&mut process, &mut world, 500);
+        run(&mut process, &mut world, 800);
         let error = process.result.unwrap().unwrap_err().to_string();
         assert!(error.contains("has started without its data"), "{error}");
     }
@@ -282,6 +284,41 @@ fn unseen_handover_from_a_restarted_shard_without_keys_is_no_loss() {
     run(&mut process, &mut world, 500);
     assert_eq!(process.result, None);
     assert_eq!(target_keys(&world), 2);
+
+    // The imported empty start must not stop the next session either.
+    world.command(TARGET, &["CLIENT", "IMPORT-LEASE", "ACQUIRE", "other", "0"]);
+    run(&mut process, &mut world, 500);
+    process.task.answer(Answer::CutOver);
+    finish(process, &mut world);
+    assert_eq!(target_keys(&world), 2);
+}
+
+#[test]
+fn deletions_that_a_drained_owner_has_not_delivered_are_no_loss() {
+    const DRAINED: HostId = HostId(2);
+    let mut world = clusters(&[
+        (TARGET, "0", "16383"),
+        (SOURCE, "0", "8191"),
+        (DRAINED, "8192", "16383"),
+    ]);
+    let peer = ArchiveProcess::address(DRAINED);
+    let port = peer.port.to_string();
+    world.command(SOURCE, &["CLUSTER", "MEET", &peer.host, &port]);
+    world.run_for(Duration::from_secs(10)).unwrap();
+    world.command(DRAINED, &["MSET", "{a}1", "1", "{a}2", "1", "{a}3", "1"]);
+    let mut process = follow();
+    run(&mut process, &mut world, 350);
+
+    world.command(DRAINED, &["CLIENT", "KILL", "TYPE", "replica"]);
+    world.command(DRAINED, &["DEL", "{a}1", "{a}2"]);
+    let id = world.id_of(SOURCE).unwrap();
+    let migrate = format!("CLUSTER MIGRATESLOTS SLOTSRANGE 8192 16383 NODE {id}");
+    world.command(DRAINED, &Vec::from_iter(migrate.split(' ')));
+    world.run_for(Duration::from_secs(2)).unwrap();
+
+    run(&mut process, &mut world, 500);
+    assert_eq!(process.result, None);
+    assert_eq!(target_keys(&world), 1);
 }
 
 #[test]

@@ -402,9 +402,21 @@ impl Mirror {
             .as_items()
             .and_then(<[_]>::first)
             .unwrap_or(&replies[0]);
-        Ok(ttl
-            .as_integer()
-            .is_some_and(|ms| ms == -1 || ms > EXPIRY_TOLERANCE_MS))
+        Ok(is_lasting(ttl))
+    }
+
+    /// Returns the first of `names` that the cluster has, and that is not about to expire.
+    pub(super) async fn first_lasting(
+        &mut self,
+        db: u32,
+        names: Vec<Bytes>,
+    ) -> Result<Option<Bytes>, Stop> {
+        let db = self.target_of(db)?;
+        let ttl = |name: &Bytes| Command::new(db, name, &[&b"PTTL"[..], name]);
+        let commands = Vec::from_iter(names.iter().map(ttl));
+        let ttls = self.query(&commands, "PTTL").await?;
+        let mut keys = names.into_iter().zip(ttls);
+        Ok(keys.find_map(|(name, ttl)| is_lasting(&ttl).then_some(name)))
     }
 
     /// Turns `import-mode` off, and removes the primaries from `enabled`.
@@ -438,6 +450,11 @@ impl Mirror {
         replies.iter().try_for_each(|it| check(it, name))?;
         Ok(replies)
     }
+}
+
+/// Returns whether a reply to `PTTL` shows a key that exists, and is not about to expire.
+fn is_lasting(ttl: &Frame) -> bool {
+    (ttl.as_integer()).is_some_and(|ms| ms == -1 || ms > EXPIRY_TOLERANCE_MS)
 }
 
 pub(super) fn refused(error: impl ToString) -> Stop {

@@ -29,20 +29,20 @@ use core::time::Duration;
 
 use shoal_keyspace::Extensions;
 use shoal_observer::Info;
-use shoal_slots::Address;
+use shoal_slots::{Address, SlotSet};
 
 use super::check::Contents;
 use super::config::{FollowConfig, ImportConfig};
 use super::database_mode::DatabaseMode;
 use super::event::ImportEvent;
 use super::open_primary;
-use super::servers::Servers;
+use super::servers::{Servers, slots_of};
 use super::target::Target;
 use crate::database_map::DatabaseMap;
 use crate::error::Error;
 use crate::io::{Io, interruptible, suspend};
 use crate::writer::Writer;
-use history::{CopiedShard, History, KnownEmptyStarts};
+use history::{Continuity, CopiedShard, KnownEmptyStarts};
 use import_mode::{EnabledNodes, IMPORT_SOURCE};
 use mirror::Mirror;
 use replay::{ReplayError, Scope};
@@ -108,6 +108,7 @@ pub(super) async fn run(
     let mut follower = Follower {
         io: io.clone(),
         options,
+        accepts_loss: config.accept_loss,
         extensions: config.extensions.clone(),
         has_switched: false,
         name: format!("{}{}", mirror::NAME_PREFIX, io.random()),
@@ -119,6 +120,7 @@ pub(super) async fn run(
         enabled: EnabledNodes::default(),
         histories: Vec::new(),
         empty_starts: KnownEmptyStarts::default(),
+        unproven: SlotSet::new(),
         keeps_earlier_copy: false,
         restarts: 0,
     };
@@ -148,6 +150,7 @@ fn stop_message(has_switched: bool) -> String {
 struct Follower {
     io: Io,
     options: FollowConfig,
+    accepts_loss: bool,
     extensions: Extensions,
     /// Whether clients may use the target.
     has_switched: bool,
@@ -164,6 +167,9 @@ struct Follower {
     /// The shards that the previous session has copied.
     histories: Vec<CopiedShard>,
     empty_starts: KnownEmptyStarts,
+    /// The slots whose owner is not known to have the writes of their copy. A key that it lacks
+    /// counts as lost.
+    unproven: SlotSet,
     /// Whether the session overwrites the copy of an earlier one, instead of deleting it first.
     keeps_earlier_copy: bool,
     restarts: u32,
@@ -178,7 +184,7 @@ impl Follower {
                 Err(Stop::Fail(message)) => return Err(message),
                 Err(Stop::Restart(reason)) => reason,
             };
-            self.keeps_earlier_copy = self.options.keep_copy;
+            self.keeps_earlier_copy = !self.accepts_loss;
             self.restarts += 1;
             if self.restarts > RESTARTS_MAX {
                 return Err(format!(
@@ -224,26 +230,37 @@ impl Follower {
         let mut mirror = Mirror::open(target, self).await?;
         if !self.keeps_earlier_copy {
             mirror.clear().await?;
+            self.unproven = SlotSet::new();
         }
         self.io.emit(ImportEvent::FollowingBegan.into());
         Ok((source, mirror))
     }
 
-    /// Fails if `source` has lost the data that the previous session has copied.
-    fn check_histories(&self, source: &Servers) -> Result<(), String> {
-        for &CopiedShard { slot, history, .. } in &self.histories {
-            let primary = source.slots().primary(slot);
-            let mut nodes = source.nodes().iter();
-            let owner = nodes.find(|(address, _)| primary.is_none_or(|owner| owner == address));
-            if let Some((node, info)) = owner {
-                // The slot may have moved to a shard with an earlier empty start of its own, which
-                // only the comparison of all shards can tell from a new one.
-                let history = History {
-                    empty_start: None,
-                    ..history
-                };
+    /// Fails if `source` has lost data that the previous session has copied. Records the slots for
+    /// which that cannot be decided yet.
+    fn check_histories(&mut self, source: &Servers) -> Result<(), String> {
+        for shard in &self.histories {
+            let CopiedShard {
+                slots,
+                primary,
+                history,
+            } = shard;
+            let nodes = || source.nodes().iter();
+            let successor = (nodes().find(|(_, info)| history.is_related(info)))
+                .or_else(|| nodes().find(|(node, _)| node == primary));
+            let mut unproven = slots.clone();
+            if let Some((node, info)) = successor {
                 history.check(node, info, self.scope)?;
+                match history.continuity(info, node == primary) {
+                    Continuity::Proven if source.slots().covered() == 0 => continue,
+                    Continuity::Proven => unproven.subtract(&slots_of(source.slots(), node)),
+                    Continuity::Broken if history.keys > 0 => {
+                        return Err(history::lost_writes(node));
+                    }
+                    Continuity::Broken | Continuity::Unknown => {}
+                }
             }
+            self.unproven.union_with(&unproven);
         }
         history::check_gone(&self.histories, source.nodes(), self.scope)
     }
@@ -261,18 +278,16 @@ impl Follower {
         Ok(())
     }
 
-    /// Reports that the source has lost its data. Fails with `--keep-copy`.
+    /// Reports that the source has lost data. Fails unless the user has accepted that.
     fn handle_loss(&self, loss: &str) -> Result<(), String> {
-        if self.options.keep_copy {
+        if !self.accepts_loss {
             return Err(format!(
                 "{loss}. The cluster keeps its copy, which may be the only one, and may lack the \
                  last writes. To delete that copy and import the source as it is, run the command \
-                 again with --flush"
+                 again with --flush. To follow such losses, as for a cache, also add --accept-loss"
             ));
         }
-        self.io.warn(format!(
-            "{loss}. The cluster's copy is deleted too, which --keep-copy would prevent"
-        ));
+        (self.io).warn(format!("{loss}. The cluster's copy is deleted too"));
         Ok(())
     }
 

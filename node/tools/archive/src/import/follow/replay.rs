@@ -200,15 +200,6 @@ impl Replay {
         self.slots.adopt(slots);
     }
 
-    /// Makes the adoption of `slots` check for a loss, even if they were migrated to this shard.
-    pub(super) fn doubt(&mut self, slots: SlotSet) {
-        self.slots.doubt(slots);
-    }
-
-    pub(super) fn take_doubts(&mut self, slots: &SlotSet) -> Vec<SlotSet> {
-        self.slots.take_doubts(slots)
-    }
-
     pub(super) fn start_copy(&mut self) {
         self.slots.start_copy();
     }

@@ -5,12 +5,14 @@ use core::time::Duration;
 use std::rc::Rc;
 
 use shoal_capture::{Change, Command};
-use shoal_slots::{Address, Instant};
+use shoal_observer::Info;
+use shoal_slots::{Address, Instant, SlotSet};
 
+use super::adoption::has_keys;
 use super::batch::Batch;
-use super::cut_over::{WriteWatch, compare_counts};
+use super::cut_over::{Checkpoint, WriteWatch, compare_counts};
 use super::feed::Feed;
-use super::history::{CopiedShard, History, count_keys};
+use super::history::{Continuity, CopiedShard, History, count_keys, lost_writes};
 use super::inbox::Event;
 use super::mirror::Mirror;
 use super::overwritten::Overwritten;
@@ -24,6 +26,7 @@ use crate::import::answer::{confirmed_primary, newest_primary};
 use crate::import::event::ImportEvent;
 use crate::import::report::CopyErrors;
 use crate::import::servers::Servers;
+use crate::import::source::describe_key;
 use crate::io::{Io, interruptible, suspend};
 
 /// The [size](Batch::size) that one shard may add to a batch.
@@ -78,14 +81,14 @@ impl<'a> Session<'a> {
         };
         let read = || feed.borrow_mut().fill().err().map(Err);
         let result = interruptible(read, session.follow()).await;
-        let history = |it: &Shard| {
+        let history = |shard: &Shard| {
             Some(CopiedShard {
-                slot: it.replay.slots().followed().first()?,
-                primary: it.address().clone(),
-                history: it.history?,
+                slots: shard.replay.slots().followed().clone(),
+                primary: shard.address().clone(),
+                history: shard.history?,
             })
         };
-        session.follower.histories = session.shards.iter().filter_map(history).collect();
+        session.follower.histories = session.shards.active().filter_map(history).collect();
         match result {
             // Starting over would delete the data of the clients that have switched.
             Err(Stop::Restart(reason)) if session.follower.has_switched => Err(reason.into()),
@@ -167,7 +170,11 @@ impl<'a> Session<'a> {
                 }
                 Some(Event::Change(change)) => self.handle_change(index, *change).await?,
                 Some(Event::Offset(offset)) => shard.replay.advance(offset, &mut self.batch),
-                Some(Event::Mark(mark)) => self.shards.adopt(index, &mark),
+                Some(Event::Mark(mark)) => {
+                    for (former, slots) in self.shards.adopt(index, &mark) {
+                        self.check_handover(former, index, &slots).await?;
+                    }
+                }
             }
             (any, events) = (true, events + 1);
         }
@@ -179,6 +186,12 @@ impl<'a> Session<'a> {
         (self.shards[index].replay).advance(end.saturating_sub(1), &mut self.batch);
         for Command { db, args, .. } in commands {
             let shard = &mut self.shards[index];
+            if let Some(history) = &mut shard.history
+                && self.follower.scope.includes(db)
+                && is_client_write(&args)
+            {
+                history.written = end;
+            }
             let action = match end <= shard.inbox.confirmed {
                 true => shard.replay.handle_command(db, args, &mut self.batch)?,
                 false => shard.replay.handle_unconfirmed(db, args, &mut self.batch)?,
@@ -230,9 +243,9 @@ impl<'a> Session<'a> {
             return Ok(());
         }
         self.are_functions_stale = true;
-        match self.follower.options.keep_copy {
-            true => self.shards[index].overwritten = Some(Overwritten::new(self.io.random())),
-            false => self.mirror.flush(None, Some(shard.replay.slots())).await?,
+        match self.follower.accepts_loss {
+            true => self.mirror.flush(None, Some(shard.replay.slots())).await?,
+            false => self.shards[index].overwritten = Some(Overwritten::new(self.io.random())),
         }
         Ok(())
     }
@@ -243,8 +256,23 @@ impl<'a> Session<'a> {
         let Some(names) = self.shards[index].overwritten.take() else {
             return Ok(());
         };
-        let slots = self.shards[index].replay.slots();
-        (self.mirror.delete(None, slots, names.into_complement())).await
+        let shard = &self.shards[index];
+        let (slots, is_leftover) = (shard.replay.slots(), names.into_complement());
+        let unproven = self.follower.unproven.intersection(slots.followed());
+        let mut scan = self.mirror.start_scan(None, &unproven).await?;
+        while let Some((db, mut names)) = self.mirror.scan(&mut scan, slots, &unproven).await? {
+            names.retain(|name| is_leftover(db, name));
+            if let Some(name) = self.mirror.first_lasting(db, names).await? {
+                self.follower.handle_loss(&format!(
+                    "The source {} may have lost its data: it does not continue the copied \
+                     replication history, and lacks the key {}",
+                    shard.address(),
+                    describe_key(db, &name)
+                ))?;
+            }
+        }
+        self.follower.unproven.subtract(&unproven);
+        self.mirror.delete(None, slots, is_leftover).await
     }
 
     /// Fails if the snapshot of shard `new` would replace the copy of `old` after a loss of data.
@@ -256,20 +284,75 @@ impl<'a> Session<'a> {
             info.map_err(|why| Stop::Restart(format!("Cannot query the source {address}: {why}")))?;
         // Even a part of the snapshot can become the only copy.
         shard.history = History::of(&info, scope);
+        let is_start_known = self.follower.empty_starts.has_own(&info);
         self.follower.empty_starts.add_own(&info);
-        let old = &self.shards[old];
-        let Some(mut history) = old.history else {
+        let Some(mut history) = self.shards[old].history else {
             return Ok(());
         };
+        let slots = self.shards[old].replay.slots().followed().clone();
         // During a snapshot, the target's count says nothing about the source's.
-        if history.is_copied && old.replay.slots().followed().is_full() {
+        if history.is_copied && slots.is_full() {
             history.keys = count_keys(self.mirror.counts().await?, scope);
         }
         if history.keys > 0 {
             self.follower.judge_import(address, &info)?;
         }
-        let checked = history.check(address, &info, scope);
-        Ok(checked.or_else(|loss| self.follower.handle_loss(&loss))?)
+        // The slots may have moved to a shard with an earlier empty start of its own.
+        history.empty_start.take_if(|_| is_start_known);
+        let continuity = history.continuity(&info, address == self.shards[old].address());
+        match history.check(address, &info, scope) {
+            Ok(()) => self.judge(continuity, new, &slots).await,
+            Err(loss) => Ok(self.follower.handle_loss(&loss)?),
+        }
+    }
+
+    /// Checks that no data of `slots` was lost before they passed from shard `old` to shard `new`.
+    async fn check_handover(
+        &mut self,
+        old: usize,
+        new: usize,
+        slots: &SlotSet,
+    ) -> Result<(), Stop> {
+        let history = self.shards[old].history;
+        if let Some(history) = history
+            && let Ok(info) = self.shards[new].sampler.info().await
+            && history.is_related(&info)
+        {
+            return self
+                .judge(history.continuity(&info, false), new, slots)
+                .await;
+        }
+        if self.shards[old].is_in_contact() {
+            return Ok(());
+        }
+        // The old owner may have restarted, and only an atomic migration passes an empty start on.
+        let continuity = match (self.shards[old].sampler.info().await, history) {
+            (Ok(info), Some(history)) if history.is_from_process(&info) => Continuity::Proven,
+            (Ok(info), Some(history)) => history.continuity(&info, true),
+            _ => Continuity::Unknown,
+        };
+        self.judge(continuity, old, slots).await
+    }
+
+    /// Handles the `continuity` of the primary of shard `index` with the copy of `slots`.
+    async fn judge(
+        &mut self,
+        continuity: Continuity,
+        index: usize,
+        slots: &SlotSet,
+    ) -> Result<(), Stop> {
+        self.apply().await?;
+        let shard = &self.shards[index];
+        match continuity {
+            Continuity::Proven => {}
+            Continuity::Unknown => self.follower.unproven.union_with(slots),
+            Continuity::Broken => {
+                if has_keys(&mut self.mirror, shard.replay.slots(), slots).await? {
+                    self.follower.handle_loss(&lost_writes(shard.address()))?;
+                }
+            }
+        }
+        Ok(())
     }
 
     async fn perform(&mut self, index: usize, db: u32, action: Action) -> Result<(), Stop> {
@@ -336,6 +419,8 @@ impl<'a> Session<'a> {
         // An operator who requests the cut-over may have made the source refuse writes on purpose.
         let counts_refusals = self.follower.is_automatic();
         let (began, mut latency) = (self.io.now(), Duration::ZERO);
+        // The replies of the primaries that continue their streams.
+        let mut infos = Vec::new();
         for shard in self.shards.iter_mut().filter(|it| it.is_active()) {
             let sent = self.io.now();
             let report = shard.report(is_cluster).await;
@@ -344,7 +429,12 @@ impl<'a> Session<'a> {
                 Ok((info, cluster)) => {
                     latency = latency.max(now - sent);
                     shard.handle_info(&info, self.follower, can_fail_over)?;
-                    (shard.interruptions).inspect(now, &info, &cluster, counts_refusals)
+                    let found =
+                        (shard.interruptions).inspect(now, &info, &cluster, counts_refusals);
+                    if Checkpoint::of(&info).is_some_and(|point| point.belongs_to(&shard.replay)) {
+                        infos.push(info);
+                    }
+                    found
                 }
                 Err(failure) => {
                     shard.handle_failure(&failure.to_string())?;
@@ -357,7 +447,19 @@ impl<'a> Session<'a> {
             }
         }
         (self.writes).handle_probe(began, self.io.now(), latency);
+        self.note_empty_starts(&infos);
         Ok(())
+    }
+
+    /// Records the empty starts in `infos` as harmless, if those are from the owners of all slots and
+    /// the copy follows them. A later resync would otherwise take them for a loss.
+    fn note_empty_starts(&mut self, infos: &[Info]) {
+        if infos.len() == self.shards.active().count() && self.shards.moving_slots() == 0 {
+            for info in infos {
+                self.follower.empty_starts.add_own(info);
+                self.follower.empty_starts.add_import(info);
+            }
+        }
     }
 
     /// Postpones the cut-over because of a state of the source in which clients may fail to write.

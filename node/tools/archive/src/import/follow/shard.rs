@@ -10,7 +10,7 @@ use shoal_slots::{Address, Instant, SlotSet};
 use super::adoption::{Adoption, StepError};
 use super::batch::Batch;
 use super::cut_over::Checkpoint;
-use super::history::{History, count_keys};
+use super::history::History;
 use super::inbox::{Event, Inbox};
 use super::interruption::InterruptionDetector;
 use super::key::Key;
@@ -24,7 +24,6 @@ use crate::command::Dialect;
 use crate::import::KeyError;
 use crate::import::check::replica_error;
 use crate::io::Io;
-use crate::lineage::Lineage;
 use crate::link::LinkError;
 use crate::mark::{Mark, TrackId};
 use crate::writer::Refusal;
@@ -177,14 +176,13 @@ impl Shard {
 
     /// Starts the stream after a snapshot, or resumes it.
     pub(super) fn handle_stream_start(&mut self, position: Position) {
-        let keys = (self.history).map_or(self.replay.counters.loaded, |it| it.keys);
-        let replid = position.replid;
-        self.history = Some(History {
-            replid,
-            keys,
-            empty_start: self.history.and_then(|it| it.empty_start),
-            is_copied: true,
-        });
+        let (replid, offset) = (position.replid, position.offset.0);
+        let new = History::new(replid, offset, self.replay.counters.loaded);
+        let history = self.history.get_or_insert(new);
+        if !history.is_copied {
+            history.written = offset;
+        }
+        (history.replid, history.is_copied) = (replid, true);
         if self.replay.handle_stream_start(position) {
             self.restart_scans();
         }
@@ -193,7 +191,9 @@ impl Shard {
     pub(super) fn handle_flushed(&mut self, db: Option<u32>) {
         self.replay.handle_flushed(db);
         // The next poll counts the keys of the other databases.
-        self.history = self.history.map(|it| History { keys: 0, ..it });
+        if let Some(history) = &mut self.history {
+            history.keys = 0;
+        }
     }
 
     fn restart_scans(&mut self) {
@@ -228,8 +228,7 @@ impl Shard {
                 if let Some(history) = &mut self.history
                     && checkpoint.belongs_to(&self.replay)
                 {
-                    history.keys = count_keys(info.databases(), follower.scope);
-                    history.empty_start = info.number(Lineage::EMPTY_START_FIELD);
+                    history.handle_info(info, follower.scope);
                 }
             }
             None if can_fail_over => {}

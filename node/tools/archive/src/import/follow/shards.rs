@@ -160,30 +160,29 @@ impl Shards {
         }
     }
 
-    /// Makes shard `index` adopt its new slots, when its replay has reached `mark`.
-    pub(super) fn adopt(&mut self, index: usize, mark: &Mark) {
+    /// Makes shard `index` adopt its new slots, when its replay has reached `mark`. Returns the
+    /// shards that those slots have followed until now, each with its share.
+    pub(super) fn adopt(&mut self, index: usize, mark: &Mark) -> Vec<(usize, SlotSet)> {
         let mut gained = stable_slots(mark).intersection(&self[index].owned);
         gained.subtract(self[index].replay.slots().followed());
         if gained.is_empty() || !self[index].is_connected {
-            return;
+            return Vec::new();
         }
         // A former owner claims its slots until it learns of the higher epoch.
         let prevails = |it: &&Shard| it.is_connected && it.epoch.is_none_or(|it| it >= mark.epoch);
         for rival in self.iter().filter(prevails) {
             gained.subtract(rival.replay.slots().followed());
         }
-        let mut doubts = Vec::new();
-        for shard in self.iter_mut() {
-            // An owner that is out of contact may have restarted empty before the migration.
-            if !shard.is_in_contact() {
-                doubts.push(gained.intersection(shard.replay.slots().followed()));
+        let mut former_owners = Vec::new();
+        for (former, shard) in self.iter_mut().enumerate() {
+            let slots = gained.intersection(shard.replay.slots().followed());
+            if !slots.is_empty() {
+                former_owners.push((former, slots));
             }
-            doubts.extend(shard.replay.take_doubts(&gained));
             shard.replay.release(&gained);
         }
-        let replay = &mut self[index].replay;
-        replay.adopt(&gained);
-        doubts.into_iter().for_each(|slots| replay.doubt(slots));
+        self[index].replay.adopt(&gained);
+        former_owners
     }
 
     /// Returns the number of slots that follow no shard, or are being copied again.

@@ -21,9 +21,6 @@ pub(super) struct Slots {
     /// The slots whose content the stream accounts for, usually by a migration to this shard. Any
     /// other adopted slot may have been assigned to the shard without its data.
     explained: SlotSet,
-    /// The *doubted* slots, whose former owner may have lost its data, until they have been copied.
-    /// The sets are disjoint, and each is from one owner.
-    doubted: Vec<SlotSet>,
     /// The unfinished atomic migrations to this shard, by name.
     imports: BTreeMap<String, SlotSet>,
 }
@@ -58,11 +55,9 @@ impl Slots {
         &self.copying
     }
 
-    /// Returns the slots that are being copied, and whose data may have been lost.
+    /// Returns the slots that are being copied, and may have arrived without their data.
     pub(super) fn unexplained(&self) -> SlotSet {
-        let mut explained = self.explained.clone();
-        self.doubted.iter().for_each(|set| explained.subtract(set));
-        self.copying.difference(&explained)
+        self.copying.difference(&self.explained)
     }
 
     pub(super) fn is_importing(&self) -> bool {
@@ -84,26 +79,6 @@ impl Slots {
         self.explained.extend(slots);
     }
 
-    pub(super) fn doubted(&self) -> &[SlotSet] {
-        &self.doubted
-    }
-
-    /// Records that one former owner may have lost the data of `slots`.
-    pub(super) fn doubt(&mut self, slots: SlotSet) {
-        self.take_doubts(&slots);
-        self.doubted.extend((!slots.is_empty()).then_some(slots));
-    }
-
-    /// Removes the doubts about `slots`, and returns them.
-    pub(super) fn take_doubts(&mut self, slots: &SlotSet) -> Vec<SlotSet> {
-        let taken = Vec::from_iter(self.doubted.iter().map(|set| set.intersection(slots)));
-        self.doubted.retain_mut(|set| {
-            set.subtract(slots);
-            !set.is_empty()
-        });
-        taken
-    }
-
     pub(super) fn start_copy(&mut self) {
         self.copying.clone_from(&self.adopted);
     }
@@ -112,7 +87,6 @@ impl Slots {
         let copied = core::mem::take(&mut self.copying);
         self.adopted.subtract(&copied);
         self.explained.subtract(&copied);
-        self.take_doubts(&copied);
     }
 
     pub(super) fn handle_migration(&mut self, event: MigrationEvent) {

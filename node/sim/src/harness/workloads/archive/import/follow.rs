@@ -57,7 +57,6 @@ impl Import<'_> {
         let mut options = FollowConfig::default();
         options.quiet_period = QUIET_PERIOD;
         options.flush = true;
-        options.keep_copy = self.draw.one_in(2);
         let text = format_args!("> import: {options:?}, {incident:?}");
         self.cluster.note(HostId(0), text);
         let mut process = self.start(|config| config.follow = Some(options));
@@ -70,6 +69,7 @@ impl Import<'_> {
         let mut writers = Vec::new();
         let mut progress = Progress::default();
         let mut may_fail = false;
+        let mut may_lose = false;
         let deadline = self.target.world.now() + 2 * TIMEOUT;
         while process.result.is_none() {
             let now = self.target.world.now();
@@ -90,6 +90,10 @@ impl Import<'_> {
                 match incident.fault {
                     Fault::Interruption => break,
                     Fault::Eviction | Fault::FullMemory => may_fail = true,
+                    // A replica that takes over can lack the last writes.
+                    Fault::Failover if incident.hits_source && progress.has_begun => {
+                        may_lose = true
+                    }
                     // Only a running session starts over by itself.
                     _ => may_fail = !progress.has_begun,
                 }
@@ -103,7 +107,11 @@ impl Import<'_> {
         self.end_writes(&mut writers);
         let result = self.finish(process, &victim)?;
         if let Some(Err(error)) = &result {
-            ensure!(may_fail, "an import stops following its source: {error}");
+            let is_loss = may_lose && error.to_string().contains("its last writes");
+            ensure!(
+                may_fail || is_loss,
+                "an import stops following its source: {error}"
+            );
             self.cluster.record(HostId(0), "import: fault is reported");
         }
         Ok(result == Some(Ok(())))
