@@ -106,7 +106,7 @@ fn standalone_server_is_followed_into_other_unsharded_databases() {
     );
     drop(writer);
     follower.cut_over();
-    execute(&source, "SWAPDB 0 3");
+    execute(&source, "CLIENT UNPAUSE; SWAPDB 0 3");
     assert_identical(
         &[source.port],
         &Vec::from_iter(target.iter().map(|it| it.port)),
@@ -137,6 +137,9 @@ fn import_and_backup_are_exact_while_databases_are_converted() {
     follower.cut_over();
     assert_identical(&[source.port], &[target.port], 200);
 
+    for node in &clusters[0] {
+        node.ok(&["CLIENT", "UNPAUSE"]);
+    }
     // A restore sends relative TTLs, so expiry times would differ by milliseconds.
     let persist = "for _, k in ipairs(redis.call('KEYS', '*')) do redis.call('PERSIST', k) end";
     source.ok(&["EVAL", &format!("{persist} return {{ok = 'OK'}}"), "0"]);

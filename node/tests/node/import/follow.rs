@@ -7,8 +7,8 @@ use super::follower::{ACROSS_SLOTS, Follower, WITHIN_SLOTS, Writer, assert_ident
 use crate::harness::cluster::{self, Node, wait_long};
 use crate::harness::dataset::{change, change_field_ttls, fill, fill_field_ttls};
 use crate::harness::{
-    REDIS_7, REDIS_8, Server, json_lines, output_text, peers, python, run, serve_all_slots, shoal,
-    valkey, wait_for, words,
+    REDIS_7, REDIS_8, Server, json_lines, output_text, peers, python, request, run,
+    serve_all_slots, shoal, valkey, wait_for, with_each_peer, words,
 };
 
 const SOURCE_OPTIONS: [&str; 6] = [
@@ -448,6 +448,7 @@ fn follow_fails_if_a_client_writes_to_the_cluster_before_or_to_the_source_after_
     let mut follower = setup.follow(&["--flush", "--auto-cut-over"]);
     let mut client = setup.source.client();
     follower.wait_for("Clients may switch");
+    client.ok(&["CLIENT", "UNPAUSE"]);
     client.ok(&["SET", "late", "1"]);
     assert_contains!(follower.expect_exit(3), "lacks 1 write");
 }
@@ -457,13 +458,14 @@ fn follow_fails_if_a_client_writes_to_the_cluster_before_or_to_the_source_after_
 fn deletion_after_the_cut_over_fails_the_import_but_expiry_does_not() {
     let setup = Setup::new(&shoal());
     setup.run(&["SET consumed 1", "HSET hash a 1 b 2"]);
-    let mut follower = setup.follow(&["--auto-cut-over"]);
+    let options = ["--auto-cut-over", "--keep-source-writable", "--flush"];
+    let mut follower = setup.follow(&options);
     follower.wait_for("Clients may switch");
     setup.run(&["GETDEL consumed", "HDEL hash a"]);
     assert_contains!(follower.expect_exit(3), "lacks 2 writes");
 
     setup.run(&["DEBUG SET-ACTIVE-EXPIRE 0", "SET brief 1 PX 1500"]);
-    let mut follower = setup.follow(&["--flush", "--auto-cut-over"]);
+    let mut follower = setup.follow(&options);
     follower.wait_for("Clients may switch");
     setup.run(&["PEXPIRE brief 0"]);
     follower.expect_exit(0);
@@ -651,4 +653,68 @@ fn follow_does_not_count_as_a_replica_of_its_source() {
     client.ok(&["CONFIG", "SET", "min-replicas-to-write", "1"]);
     assert_contains!(client.text(&["SET", "key", "2"]), "NOREPLICAS");
     follower.cut_over();
+}
+
+fn check_source_stays_paused(program: &Path) {
+    let setup = Setup::new(program);
+    setup.run(&["SET early 1"]);
+    let output = setup.follow(&["--auto-cut-over"]).expect_exit(0);
+    assert_contains!(output, "CLIENT UNPAUSE");
+    let mut writer = setup.source.client();
+    writer.send(&request(&["SET", "late", "1"]));
+    setup.source.wait_for_text(&["CLIENT", "LIST"], "flags=b");
+    setup.assert_identical(1);
+    setup.run(&["CLIENT UNPAUSE"]);
+    assert!(writer.receive().as_error().is_none());
+}
+
+#[test]
+fn source_acknowledges_no_write_after_an_automatic_cut_over() {
+    check_source_stays_paused(&shoal());
+}
+
+#[test]
+#[ignore = "needs Redis 7, Redis 8 and Valkey 9"]
+fn peer_acknowledges_no_write_after_an_automatic_cut_over() {
+    with_each_peer(check_source_stays_paused);
+}
+
+#[test]
+#[ignore = "slow"]
+fn cut_over_pauses_the_replicas_of_a_source_cluster() {
+    let nodes = Vec::from_iter((0..4).map(|_| Node::start(shoal(), &NODE_CONF)));
+    let (source, target) = (cluster::Cluster::form(nodes).nodes, Cluster::start());
+    wait_long("the replicas", || {
+        let slots = source[0].text(&["CLUSTER", "SLOTS"]);
+        source.iter().all(|node| slots.contains(&node.id()))
+    });
+    Follower::start_until_ready(source[0].port, target.0[0].port, &[]).cut_over();
+    for node in &source {
+        assert_eq!(node.client().info("paused_actions"), "write");
+    }
+}
+
+#[test]
+fn cut_over_is_unverified_if_the_source_refuses_the_pause() {
+    let setup = Setup::new(&shoal());
+    setup.run(&["ACL SETUSER default -client|pause"]);
+    let output = setup.follow(&["--auto-cut-over"]).expect_exit(5);
+    assert_contains!(output, "refuses CLIENT PAUSE");
+    for option in ["--accept-unverified", "--keep-source-writable"] {
+        setup.follow(&["--auto-cut-over", option]).expect_exit(0);
+    }
+}
+
+#[test]
+fn cut_over_that_fails_before_the_switch_resumes_the_source() {
+    let setup = Setup::new(&shoal());
+    // The import sets the option `import-mode` instead of a lease, and then cannot unset it.
+    setup.cluster.0[0].ok(&words("ACL SETUSER default -client|import-lease"));
+    let mut follower = setup.follow_until_ready(&[]);
+    setup.cluster.0[0].ok(&words("ACL SETUSER default -config|set"));
+    follower.press_enter();
+    follower.expect_exit(1);
+    let mut client = setup.source.client();
+    assert_contains!(client.text(&["INFO", "commandstats"]), "client|pause");
+    client.ok(&["SET", "key", "1"]);
 }

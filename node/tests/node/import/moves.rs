@@ -92,7 +92,7 @@ impl Setup {
     fn start_after(program: &Path, options: &[&str], prepare: fn(&Cluster)) -> Self {
         let user = "user minimal on >secret ~* +psync +replconf +ping +info +role +scan +dump \
                     +pexpiretime +memory|usage +acl|whoami +multi +exec +select +command \
-                    +function|list +cluster|slots +cluster|info";
+                    +function|list +cluster|slots +cluster|info +client|pause +client|unpause";
         let nodes = [(); 2].map(|()| Node::start(program.into(), &[&CONF[..], &[user]].concat()));
         let source = Cluster::form_with_primaries(nodes.into(), 2);
         source.nodes[0].ok(&words("MSET {b}1 x {b}2 x {b}3 x"));

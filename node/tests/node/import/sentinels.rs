@@ -167,7 +167,9 @@ fn import_from_a_monitored_primary_finds_its_sentinels_but_withholds_the_login_o
     client.wait_for_text(&["PUBSUB", "NUMSUB", "__sentinel__:hello"], " 1");
     sentinel.ok(&["ACL", "SETUSER", "default", "resetpass", ">secret"]);
     let run = |option| {
-        Follower::start_until_ready(primary.port, target.0[0].port, &[option, "secret"]).cut_over()
+        // A pause would hold back the announcements that the next run needs.
+        let options = [option, "secret", "--keep-source-writable"];
+        Follower::start_until_ready(primary.port, target.0[0].port, &options).cut_over()
     };
     assert!(!run("--sentinel-pass").contains("name a Sentinel"));
     let output = run("--from-pass");

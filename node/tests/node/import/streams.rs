@@ -111,6 +111,7 @@ fn import_into_valkey_reports_an_extended_stream_instead_of_changing_it() {
     let mut follower = Follower::start(source.port, cluster.0[0].port, &["--auto-cut-over"]);
     assert_reported(&follower.expect_exit(3));
 
+    source.ok(&["CLIENT", "UNPAUSE"]);
     source.ok(&["ACL", "SETUSER", "app"]);
     source.ok(&["SET", "plain", "1"]);
     cluster.text(&["SET", "existing", "1"]);

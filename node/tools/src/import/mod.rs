@@ -25,7 +25,7 @@ use shoal_archive::DatabaseMap;
 use shoal_archive::import::{DatabaseMode, FollowConfig, ImportConfig};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::console::{Console, ConsoleOptions};
+use crate::console::{Console, ConsoleOptions, Verification};
 use crate::extensions::extensions;
 use crate::remote::sentinels::SentinelOptions;
 use crate::remote::{Address, Endpoints, Login, SourceLogin};
@@ -41,9 +41,9 @@ const STOPPED: &str = "Stopped. To resume, run the same command again";
 
 /// Copy a server, a cluster or an RDB file into a cluster, and verify the copy.
 ///
-/// Clients may keep writing to the source. With --follow, their writes are copied continuously.
-/// Without it, stop the clients and run the same command with --replace to copy the changes. The
-/// exit status is 0 only if nothing is left to copy.
+/// Clients may keep writing to the source. With --follow, their writes are copied continuously,
+/// and the cut-over pauses them for good. Without it, stop the clients and run the same command with
+/// --replace to copy the changes. The exit status is 0 only if nothing is left to copy.
 #[derive(Clone, Parser)]
 #[command(name = "shoal import", bin_name = "shoal import", version)]
 pub(crate) struct Options {
@@ -67,6 +67,8 @@ pub(crate) struct Options {
     /// Print one JSON object per line instead of text.
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    verification: Verification,
     #[command(flatten)]
     conflicts: Conflicts,
     #[command(flatten)]
@@ -161,6 +163,10 @@ struct FollowOptions {
         default_value_t = 200
     )]
     quiet_period: u32,
+    /// Do not pause the source's writes at the cut-over, as for a rehearsal. The cluster then lacks
+    /// any later writes.
+    #[arg(long, requires = "enabled")]
+    keep_source_writable: bool,
     /// Delete all keys and function libraries in the cluster first. Asks on a terminal.
     #[arg(long, requires = "enabled")]
     flush: bool,
@@ -174,6 +180,7 @@ impl FollowOptions {
         let mut config = FollowConfig::default();
         config.auto_cut_over = self.auto_cut_over;
         config.quiet_period = Duration::from_millis(self.quiet_period.into());
+        config.keep_source_writable = self.keep_source_writable;
         config.flush = self.flush;
         self.enabled.then_some(config)
     }
@@ -184,12 +191,11 @@ pub fn main() -> ExitCode {
     let options: Options = terminal::options();
     // Without a terminal, --flush itself is the confirmation.
     let asks = !options.follow.yes && !options.json && stdin().is_terminal();
-    let (console, has_switched) = (
-        ConsoleOptions::without_plan(options.json).asking(asks),
-        Cell::new(false),
-    );
+    let console = ConsoleOptions::without_plan(options.json).asking(asks);
+    let console = console.verifying(options.verification);
+    let has_switched = Cell::new(false);
     match console.run(async |console| import(&options, console, &has_switched).await) {
-        code if code != ExitCode::SUCCESS && has_switched.get() => FAILED_AFTER_CUT_OVER.into(),
+        code if code == ExitCode::FAILURE && has_switched.get() => FAILED_AFTER_CUT_OVER.into(),
         code => code,
     }
 }

@@ -63,6 +63,8 @@ pub struct FollowConfig {
     pub auto_cut_over: bool,
     /// The time without writes to the source that the cut-over waits for.
     pub quiet_period: Duration,
+    /// Whether the cut-over leaves the source's writes running, instead of pausing them for good.
+    pub keep_source_writable: bool,
     /// Whether the target may have data, which is then deleted.
     pub flush: bool,
 }

@@ -27,7 +27,10 @@ fn import(storage: &Rc<MemoryStorage>, replace: bool) -> ArchiveProcess {
 
 /// Returns an import with `--follow`.
 fn follow() -> ArchiveProcess {
-    let mut follow = FollowConfig::default();
+    follow_with(FollowConfig::default())
+}
+
+fn follow_with(mut follow: FollowConfig) -> ArchiveProcess {
     follow.quiet_period = Duration::from_millis(200);
     let mut config = ImportConfig::new(ArchiveProcess::address(TARGET));
     config.follow = Some(follow);
@@ -143,7 +146,10 @@ fn deletion_that_the_target_loses_during_the_comparison_is_repeated() {
 #[test]
 fn writer_that_resumes_while_the_target_stalls_postpones_the_cut_over() {
     let mut world = two_clusters();
-    let mut process = follow();
+    // The second round of a cut-over with a pause would find the write too.
+    let mut options = FollowConfig::default();
+    options.keep_source_writable = true;
+    let mut process = follow_with(options);
     // The stall begins between two polls of the target, so that it hits the cut-over.
     run(&mut process, &mut world, 350);
     world.command(TARGET, &["CLIENT", "PAUSE", "800", "ALL"]);
@@ -152,6 +158,22 @@ fn writer_that_resumes_while_the_target_stalls_postpones_the_cut_over() {
     world.command(SOURCE, &["SET", "late", "1"]);
     finish(process, &mut world);
     assert_eq!(target_keys(&world), 1);
+}
+
+#[test]
+fn write_at_any_moment_of_a_cut_over_is_copied_or_never_executed() {
+    for steps in (0..60).step_by(4) {
+        let mut world = two_clusters();
+        let mut process = follow();
+        run(&mut process, &mut world, 100);
+        process.task.answer(Answer::CutOver);
+        run(&mut process, &mut world, steps);
+        world.command(SOURCE, &["SET", "late", "1"]);
+        finish(process, &mut world);
+        world.command(SOURCE, &["SET", "later", "1"]);
+        let source_keys = world.data(SOURCE).unwrap().keyspace().total_keys();
+        assert_eq!(target_keys(&world), source_keys, "after {steps} steps");
+    }
 }
 
 #[test]
@@ -336,6 +358,7 @@ fn late_write_is_reported_although_the_target_stalls_during_the_watch() {
     }
     // The import asks the target whether this deletion was an expiry, and waits for the reply.
     world.command(TARGET, &["CLIENT", "PAUSE", "1500", "ALL"]);
+    world.command(SOURCE, &["CLIENT", "UNPAUSE"]);
     world.command(SOURCE, &["DEL", "expiring"]);
     world.command(SOURCE, &["SET", "late", "1"]);
     run(&mut process, &mut world, 500);

@@ -15,6 +15,7 @@ mod interruption;
 mod key;
 mod mirror;
 mod overwritten;
+mod pause;
 mod ranges;
 mod replay;
 mod sampler;
@@ -45,6 +46,7 @@ use crate::writer::Writer;
 use history::{Continuity, CopiedShard, KnownEmptyStarts};
 use import_mode::{EnabledNodes, IMPORT_SOURCE};
 use mirror::Mirror;
+use pause::PausedNodes;
 use replay::{ReplayError, Scope};
 use session::Session;
 
@@ -118,6 +120,7 @@ pub(super) async fn run(
         has_sentinels,
         next_writer: target.writer.successor(IMPORT_SOURCE),
         enabled: EnabledNodes::default(),
+        paused: PausedNodes::default(),
         histories: Vec::new(),
         empty_starts: KnownEmptyStarts::default(),
         unproven: SlotSet::new(),
@@ -133,6 +136,9 @@ pub(super) async fn run(
     suspend().await;
     let is_stopping = || io.mailbox().is_stopping.then_some(None);
     let result = interruptible(is_stopping, async { Some(follower.run().await) }).await;
+    if !follower.has_switched {
+        follower.paused.resume(&io.for_source()).await;
+    }
     for warning in follower.enabled.end(io, &follower.name).await {
         io.warn(warning);
     }
@@ -164,6 +170,7 @@ struct Follower {
     /// The writer of the next session, which knows the target's nodes and has no connections.
     next_writer: Writer,
     enabled: EnabledNodes,
+    paused: PausedNodes,
     /// The shards that the previous session has copied.
     histories: Vec<CopiedShard>,
     empty_starts: KnownEmptyStarts,
@@ -184,6 +191,7 @@ impl Follower {
                 Err(Stop::Fail(message)) => return Err(message),
                 Err(Stop::Restart(reason)) => reason,
             };
+            self.paused.resume(&self.io.for_source()).await;
             self.keeps_earlier_copy = !self.accepts_loss;
             self.restarts += 1;
             if self.restarts > RESTARTS_MAX {

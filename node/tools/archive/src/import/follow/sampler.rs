@@ -133,6 +133,14 @@ impl Sampler {
         Ok(info)
     }
 
+    /// Executes a command whose reply does not matter unless it is an error.
+    pub(super) async fn execute(&mut self, args: &[&str]) -> Result<(), LinkError> {
+        let (mut client, db) = self.take_connection();
+        client.request(args).await?;
+        self.connection = Some((client, db));
+        Ok(())
+    }
+
     /// Returns the slots that the primary serves now.
     pub(super) async fn slots(&mut self) -> Result<SlotSet, LinkError> {
         let (mut client, db) = self.take_connection();

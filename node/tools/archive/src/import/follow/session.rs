@@ -16,6 +16,7 @@ use super::history::{Continuity, CopiedShard, History, count_keys, lost_writes};
 use super::inbox::Event;
 use super::mirror::Mirror;
 use super::overwritten::Overwritten;
+use super::pause;
 use super::replay::Action;
 use super::shard::Shard;
 use super::shards::Shards;
@@ -28,6 +29,8 @@ use crate::import::report::CopyErrors;
 use crate::import::servers::Servers;
 use crate::import::source::describe_key;
 use crate::io::{Io, interruptible, suspend};
+use crate::link::LinkError;
+use crate::writer::Refusal;
 
 /// The [size](Batch::size) that one shard may add to a batch.
 const BATCH_SIZE: usize = 2 << 20;
@@ -57,6 +60,14 @@ pub(super) struct Session<'a> {
     /// The reason why the source could not be queried for its functions, or why a cut-over was not
     /// possible. The attempt is repeated after the next poll.
     obstacle: Option<String>,
+}
+
+/// A state in which the target equals the source.
+struct CutOver {
+    keys: u64,
+    source: Servers,
+    /// The reason why a primary of the source may still accept writes, although it should not.
+    denial: Option<String>,
 }
 
 impl<'a> Session<'a> {
@@ -133,8 +144,8 @@ impl<'a> Session<'a> {
                 self.probe().await?;
             }
             if is_requested && self.may_cut_over() {
-                if let Some(keys) = self.reach_zero_lag().await? {
-                    return self.finish(keys).await;
+                if let Some(cut_over) = self.attempt_cut_over().await? {
+                    return self.finish(cut_over).await;
                 }
             } else if !is_busy {
                 self.shards.wait(TICK).await?;
@@ -530,9 +541,67 @@ impl<'a> Session<'a> {
             && self.obstacle.is_none()
     }
 
+    /// Makes the target equal to the source, and the source's state final. Returns `None` if that
+    /// must be attempted again.
+    async fn attempt_cut_over(&mut self) -> Result<Option<CutOver>, Stop> {
+        // The first round finds any obstacle, such as a slow replica, before clients have to wait.
+        let unpaused = self.reach_zero_lag().await?;
+        if unpaused.is_none() || self.follower.options.keep_source_writable {
+            return Ok(unpaused);
+        }
+        let paused = self.reach_zero_lag_in_pause().await?;
+        if paused.is_none() {
+            self.follower.paused.resume(&self.io.for_source()).await;
+            let reason = "The import has briefly paused its writes".into();
+            self.writes.handle_interruption(self.io.now(), reason);
+        }
+        Ok(paused)
+    }
+
+    /// Like [`Self::reach_zero_lag`], and leaves the source [paused](pause).
+    async fn reach_zero_lag_in_pause(&mut self) -> Result<Option<CutOver>, Stop> {
+        for shard in self.shards.iter_mut().filter(|shard| shard.is_active()) {
+            // The lasting pause reports a failure.
+            let _ = shard.sampler.execute(&pause::BRIEF).await;
+        }
+        let Some(mut cut_over) = self.reach_zero_lag().await? else {
+            return Ok(None);
+        };
+        let io = self.io.for_source();
+        for (node, _) in cut_over.source.nodes() {
+            match self.follower.paused.add(&io, node).await {
+                Ok(()) => {}
+                Err(LinkError::Refused(text)) if !Refusal::of(text.as_bytes()).may_pass() => {
+                    cut_over.denial = Some(format!(
+                        "the source {node} refuses CLIENT PAUSE ({text}), so it may still accept \
+                         writes that the cluster lacks"
+                    ));
+                }
+                Err(failure) => {
+                    self.obstacle = Some(format!("Cannot pause the source {node}: {failure}"));
+                    return Ok(None);
+                }
+            }
+        }
+        let may_pause = cut_over.denial.is_none();
+        let replicas = pause::successors(&cut_over.source, self.follower.has_sentinels);
+        for node in replicas.iter().filter(|_| may_pause) {
+            if let Err(failure) = self.follower.paused.add(&io, node).await {
+                self.io.warn(format!(
+                    "Cannot pause the source's replica {node}: {failure}. It would accept writes \
+                     after a failover"
+                ));
+            }
+        }
+        // The brief pause may have ended too early.
+        self.probe().await?;
+        let has_writers = may_pause && self.may_have_unread_write().await?;
+        Ok((!has_writers && self.may_cut_over()).then_some(cut_over))
+    }
+
     /// Applies each stream up to the current offset of its primary, and compares the key counts.
-    /// Returns the number of keys, or `None` if the cut-over must be attempted again.
-    async fn reach_zero_lag(&mut self) -> Result<Option<u64>, Stop> {
+    /// Returns `None` if the cut-over must be attempted again.
+    async fn reach_zero_lag(&mut self) -> Result<Option<CutOver>, Stop> {
         let Some(servers) = self.survey().await? else {
             return Ok(None);
         };
@@ -581,7 +650,11 @@ impl<'a> Session<'a> {
                 self.obstacle = Some("waiting for the source to finish a migration".into());
                 Ok(None)
             }
-            keys => Ok(Some(keys?)),
+            keys => Ok(Some(CutOver {
+                keys: keys?,
+                source: servers,
+                denial: None,
+            })),
         }
     }
 
@@ -603,7 +676,8 @@ impl<'a> Session<'a> {
     }
 
     /// Releases the target to the clients, and checks that no more writes reach the source.
-    async fn finish(&mut self, keys: u64) -> Result<String, Stop> {
+    async fn finish(&mut self, cut_over: CutOver) -> Result<String, Stop> {
+        let CutOver { keys, denial, .. } = cut_over;
         self.mirror.release(&mut self.follower.enabled).await?;
         self.follower.has_switched = true;
         let errors = self.errors();
@@ -614,10 +688,16 @@ impl<'a> Session<'a> {
         let late = match self.count_late_writes().await {
             Ok(late) => late,
             Err(Stop::Restart(reason) | Stop::Fail(reason)) => {
-                return Err(format!("Cannot check for writes after the cut-over: {reason}").into());
+                let reason = format!("cannot check for writes after the cut-over: {reason}");
+                self.io.unverified(reason);
+                0
             }
         };
-        Ok(Status::of(&self.shards).conclude(errors, late)?)
+        if let Some(reason) = denial {
+            self.io.unverified(reason);
+        }
+        let is_paused = !self.follower.paused.is_empty();
+        Ok(Status::of(&self.shards).conclude(errors, late, is_paused)?)
     }
 
     /// Counts the client writes that reach the source within [`LATE_WRITE_PERIOD`].

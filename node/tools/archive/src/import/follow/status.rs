@@ -8,6 +8,9 @@ use crate::import::SCRIPTS_NOT_COPIED;
 use crate::import::event::{FollowStatus, ImportEvent};
 use crate::import::report::{grouped, plural};
 
+const SOURCE_IS_PAUSED: &str = "The source's writes stay paused, so that it acknowledges none that \
+    the cluster lacks. To use the source again, send CLIENT UNPAUSE to each of its nodes";
+
 pub(super) struct Status {
     pub(super) counters: Counters,
     /// The lag in bytes, or `None` while a snapshot is incomplete.
@@ -81,8 +84,14 @@ impl Status {
         follower.io.emit(ready.into());
     }
 
-    /// Returns the closing message. `late` is the number of client writes after the cut-over.
-    pub(super) fn conclude(&self, errors: Option<String>, late: u64) -> Result<String, String> {
+    /// Returns the closing message. `late` is the number of client writes after the cut-over, and
+    /// `is_paused` is whether the import has paused the source.
+    pub(super) fn conclude(
+        &self,
+        errors: Option<String>,
+        late: u64,
+        is_paused: bool,
+    ) -> Result<String, String> {
         let mut failures = Vec::from_iter(errors);
         if late > 0 {
             failures.push(format!(
@@ -91,15 +100,17 @@ impl Status {
                 plural(late, "write", "writes")
             ));
         }
+        let mut lines = Vec::from_iter(is_paused.then(|| SOURCE_IS_PAUSED.to_owned()));
         if !failures.is_empty() {
-            return Err(failures.join("\n"));
+            return Err([failures, lines].concat().join("\n"));
         }
-        Ok(match self.counters.messages {
+        lines.push(match self.counters.messages {
             0 => format!("The import is complete. {SCRIPTS_NOT_COPIED}"),
             messages => format!(
                 "The import is complete. It did not forward {}. {SCRIPTS_NOT_COPIED}",
                 plural(messages, "Pub/Sub message", "Pub/Sub messages")
             ),
-        })
+        });
+        Ok(lines.join("\n"))
     }
 }

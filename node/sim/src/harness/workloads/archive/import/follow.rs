@@ -105,6 +105,10 @@ impl Import<'_> {
             }
         }
         self.end_writes(&mut writers);
+        if process.result == Some(Ok(())) {
+            self.check_source_is_paused()?;
+        }
+        self.resume_source();
         let result = self.finish(process, &victim)?;
         if let Some(Err(error)) = &result {
             let is_loss = may_lose && error.to_string().contains("its last writes");
@@ -117,7 +121,31 @@ impl Import<'_> {
         Ok(result == Some(Ok(())))
     }
 
-    /// Delays the announcement of the cut-over, and then writes to the source. The tool must fail.
+    /// Checks that the source acknowledges no write that the target would lack.
+    fn check_source_is_paused(&mut self) -> Result<(), SimError> {
+        let args = ["SET", "late", "1"].map(Vec::from);
+        let Some(mut session) = self.source.send(0, b"late", args.into()) else {
+            return Ok(());
+        };
+        self.run_for(ANNOUNCEMENT_DELAY)?;
+        let reply = session.poll_reply(&mut self.source.world);
+        session.disconnect(&mut self.source.world);
+        ensure!(
+            reply.is_none_or(|reply| reply.as_error().is_some()),
+            "the source accepts a write after the cut-over"
+        );
+        self.run_for(QUIET_PERIOD)
+    }
+
+    fn resume_source(&mut self) {
+        let world = &mut self.source.world;
+        for host in Vec::from_iter(world.running_hosts()) {
+            world.command(host, &["CLIENT", "UNPAUSE"]);
+        }
+    }
+
+    /// Delays the announcement of the cut-over, and then resumes the source and writes to it. The tool
+    /// must fail.
     fn check_late_write(
         &mut self,
         mut process: ArchiveProcess,
@@ -125,6 +153,7 @@ impl Import<'_> {
     ) -> Result<(), SimError> {
         self.run_for(ANNOUNCEMENT_DELAY)?;
         self.step(&mut process)?;
+        self.resume_source();
         self.source.execute(0, "SET", b"late", &["1"])?;
         while process.result.is_none() {
             self.step(&mut process)?;
