@@ -520,3 +520,52 @@ fn import_of_a_file_keeps_a_key_that_a_client_creates_in_the_empty_target() {
     assert_fails(&output, "1 key with different values");
     assert_eq!(setup.cluster.text(&["GET", "key"]), "new");
 }
+
+#[test]
+fn import_with_replace_removes_keys_after_a_restart_of_the_source_only_with_accept_loss() {
+    let mut setup = Setup::new();
+    setup.run(&words("MSET a 1 b 1 c 1"));
+    setup.run(&["SAVE"]);
+    setup.run(&["SET", "unsaved", "1"]);
+    succeeded(&setup.import(&[]));
+    setup.source.kill();
+    setup.source.restart();
+    setup.source.wait_for_text(&["DBSIZE"], "3");
+    assert_fails(
+        &setup.import(&["--replace"]),
+        "may have lost the key 'unsaved'",
+    );
+    assert_eq!(setup.cluster.size(), 4);
+    succeeded(&setup.import(&["--replace", "--accept-loss"]));
+    assert_eq!(setup.cluster.size(), 3);
+}
+
+#[test]
+fn key_of_a_client_is_no_copy_although_the_target_has_refused_one_of_that_name() {
+    for (fault, repair) in [
+        (
+            "ACL SETUSER default resetkeys ~stays %R~*",
+            "ACL SETUSER default allkeys",
+        ),
+        ("CONFIG SET maxmemory 1", "CONFIG SET maxmemory 0"),
+    ] {
+        let setup = Setup::new();
+        let configure = |line| {
+            setup
+                .cluster
+                .0
+                .iter()
+                .for_each(|node| node.ok(&words(line)))
+        };
+        setup.run(&["SET", "stays", "1"]);
+        succeeded(&setup.import(&[]));
+        setup.run(&["SET", "refused", "source"]);
+        configure(fault);
+        assert_eq!(setup.import(&["--replace"]).status.code(), Some(1));
+        configure(repair);
+        setup.run(&["DEL", "refused"]);
+        assert_eq!(setup.cluster.text(&["SET", "refused", "client"]), "OK");
+        succeeded(&setup.import(&["--replace"]));
+        assert_eq!(setup.cluster.text(&["GET", "refused"]), "client", "{fault}");
+    }
+}

@@ -106,6 +106,11 @@ impl Origin {
         self.evidence_of_loss(now).is_some()
     }
 
+    /// Returns whether all primaries of this time are among those of `now`.
+    pub(crate) fn has_survived_in(&self, now: &Self) -> bool {
+        self.0.iter().all(|holder| now.has_id(&holder.id))
+    }
+
     /// Like [`Self::is_lost`], but returns the evidence.
     pub(crate) fn evidence_of_loss(&self, now: &Self) -> Option<Evidence> {
         if self.lacks_keys(now) || self.has_empty_successor(now) {

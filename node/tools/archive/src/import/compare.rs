@@ -154,6 +154,13 @@ impl Import {
         Ok(Budget { free })
     }
 
+    /// Returns whether the target has the value and the TTL of `entry`.
+    pub(super) async fn has_equal(&mut self, entry: &Entry) -> Result<bool, String> {
+        let (entries, mut samples) = (core::slice::from_ref(entry), Samples::default());
+        let differing = self.differing(entries, Budget::SMALLEST, &mut samples);
+        Ok(differing.await?.is_empty())
+    }
+
     /// Returns the entries that the target lacks or has with another value or TTL. Offers the
     /// others to `samples`.
     async fn differing(

@@ -16,6 +16,7 @@ use super::progress::Progress;
 use super::report::{plural, speed};
 use super::source::{Batch, KeyError, Position, Source};
 use super::{Import, PassStats};
+use crate::error::Error;
 use crate::event::Event;
 use crate::io::{Io, suspend};
 use crate::piece::Piece;
@@ -146,24 +147,29 @@ impl Import {
             let shadowed = entries.extract_if(.., |entry| names.is_shadowed(entry));
             stats.shadowed += shadowed.filter(|it| Piece::ends_key(&it.payload)).count() as u64;
         }
-        // List a key before it is written, so that a killed process leaves a complete list.
         let replace = self.existing == Existing::Replace;
-        let is_listed = self.expect_writes(&entries).await?;
-        let listed = entries
-            .iter()
-            .zip(&is_listed)
-            .filter(|(_, is_listed)| **is_listed);
-        self.record_copies(listed.map(|(entry, _)| entry))?;
+        let is_expected = self.expect_writes(&entries).await?;
+        if let Some(list) = &self.copies {
+            // A killed process must leave a record of the keys that it may have written.
+            let expected = (entries.iter().zip(&is_expected)).filter(|(_, expected)| **expected);
+            list.pending().append(expected.map(|(entry, _)| entry))?;
+        }
         let placed = entries.iter().map(|entry| self.placed(entry));
         let placed = placed.collect::<Result<Vec<_>, _>>()?;
-        let outcomes = self
-            .write(async |it| it.put(&placed, replace).await)
+        let mut is_full = false;
+        let outcomes = self.write(async |writer| {
+            let outcomes = writer.put(&placed, replace).await;
+            is_full = matches!(outcomes, Err(Error::Full(..)));
+            outcomes
+        });
+        let outcomes = outcomes.await;
+        if is_full {
+            // By the next run, a client may have created a key that the target has just refused.
+            self.settle_pending().await?;
+        }
+        let outcomes = outcomes?;
+        self.record_copies(&entries, &outcomes, &is_expected)
             .await?;
-        // A key that existed can be gone by the time of the write.
-        let is_unlisted =
-            |index: &usize| outcomes[*index] == Outcome::Written && !is_listed[*index];
-        let unlisted = (0..outcomes.len()).filter(is_unlisted);
-        self.record_copies(unlisted.map(|index| &entries[index]))?;
         for ((entry, placed), outcome) in entries.iter().zip(&placed).zip(outcomes) {
             stats.written += u64::from(outcome == Outcome::Written);
             if outcome == Outcome::Kept {
@@ -175,6 +181,33 @@ impl Import {
             }
         }
         Ok(())
+    }
+
+    /// Lists the entries that are copies after a write with these `outcomes`.
+    async fn record_copies(
+        &mut self,
+        entries: &[Entry],
+        outcomes: &[Outcome],
+        is_expected: &[bool],
+    ) -> Result<(), String> {
+        let Some(list) = self.copies.clone().filter(|_| !entries.is_empty()) else {
+            return Ok(());
+        };
+        let mut copies = Vec::new();
+        for ((entry, outcome), &is_expected) in entries.iter().zip(outcomes).zip(is_expected) {
+            let is_copy = match outcome {
+                Outcome::Written => true,
+                Outcome::Pending => is_expected,
+                // The key has just appeared: from a client, or from an attempt whose reply was lost.
+                Outcome::Kept if is_expected => {
+                    Piece::parse(&entry.payload).is_some() || self.has_equal(entry).await?
+                }
+                Outcome::Kept | Outcome::Expired | Outcome::Rejected(_) => false,
+            };
+            copies.extend(is_copy.then_some(entry));
+        }
+        list.append(copies.into_iter())?;
+        list.pending().clear()
     }
 
     /// Returns for each entry whether it will complete a key that belongs in the list of copies.

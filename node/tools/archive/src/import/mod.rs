@@ -210,7 +210,7 @@ impl Import {
             existing,
             names: None,
             copies: None,
-            remaining_copies: None,
+            has_removed_keys: false,
             refused: CopyErrors::default(),
         })
     }
@@ -242,6 +242,7 @@ impl Import {
         if self.databases == DatabaseMode::Skip {
             source.keep_only_db0();
         }
+        self.settle_pending().await?;
         if self.journal.position != Some(Position::Done) {
             self.check_origin(&source)?;
         }
@@ -328,7 +329,7 @@ struct Import {
     names: Option<MergedNames>,
     /// The list of all keys that were copied. `None` if the source is a file.
     copies: Option<CopiedKeys>,
-    /// The same list without the keys that this run has deleted.
-    remaining_copies: Option<CopiedKeys>,
+    /// Whether that list has removed keys.
+    has_removed_keys: bool,
     refused: CopyErrors,
 }

@@ -144,6 +144,30 @@ fn deletion_that_the_target_loses_during_the_comparison_is_repeated() {
 }
 
 #[test]
+fn key_that_a_client_creates_after_an_interrupted_removal_is_kept() {
+    let mut world = start(2, 0, "");
+    let mut store = MemoryStore::default();
+    let storage = Rc::new(MemoryStorage::default());
+    world.command(SOURCE, &["MSET", "reused", "copy", "stays", "1"]);
+    finish(import(&storage, false), &mut world);
+    world.command(SOURCE, &["DEL", "reused"]);
+
+    let mut second = import(&storage, true);
+    while target_keys(&world) == 2 {
+        assert_eq!(second.result, None);
+        second.step_until_applied(&mut world, &mut store, &mut |world, _, _| {
+            target_keys(world) == 2
+        });
+        world.run_for(TICK).unwrap();
+    }
+    second.kill(&mut world, &mut store);
+
+    world.command(TARGET, &["SET", "reused", "client"]);
+    finish(import(&storage, true), &mut world);
+    assert_eq!(target_keys(&world), 2);
+}
+
+#[test]
 fn writer_that_resumes_while_the_target_stalls_postpones_the_cut_over() {
     let mut world = two_clusters();
     // The second round of a cut-over with a pause would find the write too.

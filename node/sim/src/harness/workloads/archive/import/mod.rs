@@ -55,10 +55,9 @@ pub(super) fn check(
     import.complete(false)?;
     import.backup = None;
     import.target.flush()?;
-    if import.complete(false)? {
-        import.change_source()?;
-        import.complete(true)?;
-    }
+    import.complete(false)?;
+    import.change_source()?;
+    import.complete(true)?;
     import.follow()
 }
 
@@ -86,9 +85,9 @@ struct Incident {
 }
 
 impl Import<'_> {
-    /// Runs the tool until it succeeds, as an operator would, and checks the copy. Returns `false` if
-    /// the tool has rightly kept the copy of a source that seems to have lost its data.
-    fn complete(&mut self, mut replace: bool) -> Result<bool, SimError> {
+    /// Runs the tool until it succeeds, as an operator would, and checks the copy.
+    fn complete(&mut self, mut replace: bool) -> Result<(), SimError> {
+        let mut accept_loss = false;
         let mut incidents = self.draw.pick(&[1, 2, 4]);
         let mut may_be_finished = false;
         loop {
@@ -96,8 +95,8 @@ impl Import<'_> {
             let incident = (incidents > 0).then(|| self.draw_incident());
             incidents -= u32::from(incident.is_some());
             let may_fail = incident.is_some_and(|incident| incident.fault != Fault::Interruption);
-            match self.run(replace, incident)? {
-                Some(Ok(())) => return self.check_copy().map(|()| true),
+            match self.run(replace, accept_loss, incident)? {
+                Some(Ok(())) => return self.check_copy(),
                 None => {}
                 Some(Err(Error::Import(text)))
                     if may_be_finished
@@ -108,13 +107,13 @@ impl Import<'_> {
                 }
                 // Deletions and a failover together look like a loss.
                 Some(Err(Error::Import(text)))
-                    if self.has_source_moved && text.contains("has lost most of its keys") =>
+                    if self.has_source_moved && !accept_loss && text.contains("--accept-loss") =>
                 {
                     self.cluster.record(
                         HostId(0),
                         "import: refuses a source that may have lost keys",
                     );
-                    return Ok(false);
+                    (replace, accept_loss) = (true, true);
                 }
                 Some(Err(error)) => {
                     ensure!(may_fail, "an import fails without a fault: {error}");
@@ -147,13 +146,17 @@ impl Import<'_> {
     fn run(
         &mut self,
         replace: bool,
+        accept_loss: bool,
         mut incident: Option<Incident>,
     ) -> Result<Option<Result<(), Error>>, SimError> {
         self.cluster.note(
             HostId(0),
             format_args!("> import: replace {replace}, {incident:?}"),
         );
-        let mut process = self.start(|config| config.replace = replace);
+        let mut process = self.start(|config| {
+            config.replace = replace;
+            config.accept_loss = accept_loss;
+        });
         let victim = Victim::of(&self.target)?;
         if incident
             .is_some_and(|incident| incident.fault == Fault::Failover && !incident.hits_source)
