@@ -569,3 +569,17 @@ fn key_of_a_client_is_no_copy_although_the_target_has_refused_one_of_that_name()
         assert_eq!(setup.cluster.text(&["GET", "refused"]), "client", "{fault}");
     }
 }
+
+#[test]
+fn import_is_unverified_if_the_source_denies_a_check_for_missed_keys() {
+    let (source, cluster, home) = (Cluster::start(), Cluster::start(), TempDir::new().unwrap());
+    assert_eq!(source.text(&["SET", "key", "1"]), "OK");
+    let run = |args: &str| import(&source.address(), &cluster, home.path(), &words(args));
+    for rule in ["-cluster|nodes", "+@all resetkeys ~key"] {
+        source.0[1].ok(&words(&format!("ACL SETUSER default {rule}")));
+        let output = run("--replace");
+        assert_eq!(output.status.code(), Some(5), "{}", output_text(&output));
+        succeeded(&run("--replace --accept-unverified"));
+    }
+    assert_eq!(cluster.size(), 1);
+}

@@ -21,7 +21,7 @@ use crate::writer::Command;
 
 /// The maximum number of passes that compare the target with the source. The import fails if the
 /// last pass still finds differences.
-const ROUNDS: u32 = 3;
+pub(super) const ROUNDS: u32 = 3;
 /// The tolerance, in milliseconds, when a key's TTL in the source is compared with its TTL in the
 /// target. The TTLs differ slightly because the two servers are queried at different times.
 pub const TTL_SLACK_MS: i64 = 2000;
@@ -37,13 +37,18 @@ impl Import {
         self.rewind(source).await?;
         let mut stats = PassStats::default();
         for _ in 0..ROUNDS {
+            let before = self.write(async |writer| writer.flushes().await).await?;
             stats = self.compare(source).await?;
             if !self.confirm().await? {
                 return Ok(None);
             }
             stats.resharded |= !self.rewind(source).await?;
             stats.has_lost_keys = !self.has_all(&stats.samples).await?;
-            if stats.written == 0 && !stats.resharded && !stats.has_lost_keys {
+            // The samples miss a flush if clients have created them again.
+            let after = self.write(async |writer| writer.flushes().await).await?;
+            stats.may_be_flushed = after.may_have_occurred_since(&before);
+            let is_disturbed = stats.resharded || stats.has_lost_keys || stats.may_be_flushed;
+            if stats.written == 0 && !is_disturbed {
                 break;
             }
         }

@@ -59,6 +59,7 @@ use crate::writer::Writer;
 pub(crate) use answer::Answers;
 pub use answer::{Answer, Start};
 use answer::{ask, confirmed_primary};
+use compare::ROUNDS;
 pub use compare::{TTL_SLACK_MS, is_same};
 pub use config::{FollowConfig, ImportConfig, Input};
 use copied_keys::CopiedKeys;
@@ -102,10 +103,8 @@ async fn import(io: &Io, config: ImportConfig) -> Result<String, String> {
         Input::Files(files) => (Source::of_files(files), None),
     };
     if let Some((servers, _)) = source.servers() {
-        servers
-            .warnings
-            .iter()
-            .for_each(|text| io.warn(text.clone()));
+        let warnings = servers.unchecked.iter().chain(&servers.warnings);
+        warnings.for_each(|text| io.warn(text.clone()));
     }
     let earlier_cut_over = start.earlier_cut_over.as_deref();
     if config.is_check {
@@ -282,8 +281,17 @@ impl Import {
         if !failures.is_empty() {
             return Err(failures.join("\n"));
         }
-        if source.files().is_some() {
+        if last.may_be_flushed {
+            self.io.unverified(format!(
+                "a client has flushed a database of the cluster, or reset its statistics, during \
+                 each of {ROUNDS} comparisons"
+            ));
+        }
+        let Some((servers, _)) = source.servers() else {
             return Ok(());
+        };
+        for reason in &servers.unchecked {
+            self.io.unverified(reason.clone());
         }
         let there = self.target.count().await?;
         let total = source.key_count();
@@ -311,6 +319,8 @@ struct PassStats {
     resharded: bool,
     /// Whether keys that this pass has found in the target were gone at its end.
     has_lost_keys: bool,
+    /// Whether the target's statistics show a flush of any database during this pass.
+    may_be_flushed: bool,
     samples: Samples,
 }
 

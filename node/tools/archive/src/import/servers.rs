@@ -26,8 +26,12 @@ pub(super) struct Servers {
     nodes: Vec<(Address, Info)>,
     /// The databases that each of `nodes` lists in `INFO`, if it has a Keyspace section.
     reported: Vec<Option<Vec<(u32, u64)>>>,
-    /// One message for each check that a server's replies did not allow.
+    /// One message for each reason why a scan may miss keys unnoticed.
+    pub(super) unchecked: Vec<String>,
+    /// One message for each other check that a server's replies did not allow.
     pub(super) warnings: Vec<String>,
+    /// For each primary of a cluster, the statistics that change if keys move away and back.
+    moves: Vec<[Option<String>; 2]>,
     /// The reason why databases other than 0 may have keys that were not found.
     gap: Option<String>,
     /// The slot map of a cluster; empty for a standalone server.
@@ -106,6 +110,7 @@ impl Servers {
             }
         }
         let (mut nodes, mut reported, mut warnings) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut all_unchecked, mut moves) = (Vec::new(), Vec::new());
         for node in addresses {
             let mut link = Connection::open(io, &node);
             let with_context = |failure: LinkError| format!("{node}: {failure}");
@@ -123,17 +128,25 @@ impl Servers {
             if let Some(reason) = reason {
                 return Err(format!("The source {node} {reason}"));
             }
-            if info.get("evicted_keys").is_none() {
-                unchecked.push("evicts keys (INFO has no evicted_keys)".into());
+            if is_cluster {
+                moves.push(move_statistics(&mut link).await);
+            }
+            if info.get("shoal_version").is_some() && lacks_all_keys(&mut link).await {
+                unchecked.push("hides keys that the user may not read".into());
             }
             let warning = |what| format!("Cannot check whether the source {node} {what}");
-            warnings.extend(unchecked.into_iter().map(warning));
+            if info.get("evicted_keys").is_none() {
+                warnings.push(warning("evicts keys (INFO has no evicted_keys)".into()));
+            }
+            all_unchecked.extend(unchecked.into_iter().map(warning));
             nodes.push((node, info));
         }
         Ok(Self {
             nodes,
             reported,
+            unchecked: all_unchecked,
             warnings,
+            moves,
             gap: None,
             slots,
             unsharded,
@@ -208,12 +221,13 @@ impl Servers {
         &self.nodes[0].0
     }
 
-    /// Returns whether every key has the same slot and primary as in `earlier`.
+    /// Returns whether every key has kept its slot and its primary since `earlier`.
     pub(super) fn has_layout_of(&self, earlier: &Self) -> bool {
         if self.slots.covered() == 0 {
             return self.first_node() == earlier.first_node();
         }
         self.unsharded == earlier.unsharded
+            && self.moves == earlier.moves
             && Slot::all().all(|slot| self.slots.primary(slot) == earlier.slots.primary(slot))
     }
 
@@ -252,6 +266,23 @@ impl Servers {
 pub(super) fn slots_of(map: &SlotMap, primary: &Address) -> SlotSet {
     let served = map.ranges().filter(|(_, owner)| *owner == primary);
     served.map(|(range, _)| range).collect()
+}
+
+/// Returns a primary's config epoch, which rises when it gains a slot, and its statistics of
+/// `MIGRATE`, which also show a migration that was undone.
+async fn move_statistics(link: &mut Connection) -> [Option<String>; 2] {
+    let mut field = async |args, name| Some(link.info(args).await.ok()?.get(name)?.to_owned());
+    [
+        field(&["CLUSTER", "INFO"], "cluster_my_epoch").await,
+        field(&["INFO", "commandstats"], "cmdstat_migrate").await,
+    ]
+}
+
+/// Returns whether the user is restricted to some keys. Shoal's `SCAN` can omit the others.
+async fn lacks_all_keys(link: &mut Connection) -> bool {
+    let name = format!("{:016x}", link.io.random());
+    let reply = link.request(&["PTTL", &name]).await;
+    reply.is_err_and(|failure| failure.is("NOPERM") && failure.to_string().contains("to access"))
 }
 
 /// Returns an error message if `ROLE` shows a replica that is not in sync. Adds the check to

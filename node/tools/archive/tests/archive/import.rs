@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use shoal_archive::import::{
-    Answer, FollowConfig, ImportConfig, ImportEvent, Input, MemoryStorage, Start,
+    Answer, FollowConfig, ImportConfig, ImportEvent, Input, MemoryStorage, Start, Storage,
 };
 use shoal_archive::writer::WriteConfig;
 use shoal_archive::{Action, Event, Instant, MemoryStore, Now, Task};
@@ -164,6 +164,61 @@ fn key_that_a_client_creates_after_an_interrupted_removal_is_kept() {
 
     world.command(TARGET, &["SET", "reused", "client"]);
     finish(import(&storage, true), &mut world);
+    assert_eq!(target_keys(&world), 2);
+}
+
+/// Resumes an import at its comparison, which must succeed. `fault` follows the reads of that pass.
+fn finish_despite(world: &mut World, fault: impl FnOnce(&mut World)) {
+    let storage = Rc::new(MemoryStorage::default());
+    storage.create("", b"same true\n1\nend\n").unwrap();
+    // The pass waits at its attempt to write this key, which the target then keeps.
+    world.command(SOURCE, &["SET", "{b}taken", "source"]);
+    world.command(TARGET, &["SET", "{b}taken", "target"]);
+    world.command(TARGET, &["CLIENT", "PAUSE", "60000", "WRITE"]);
+    let mut process = import(&storage, false);
+    run(&mut process, world, 20);
+    world.command(TARGET, &["CLIENT", "UNPAUSE"]);
+    world.run_for(TICK).unwrap();
+    fault(world);
+    finish(process, world);
+}
+
+#[test]
+fn flush_after_which_clients_create_the_sampled_key_again_is_repaired() {
+    let mut world = start(2, 0, "");
+    for host in [SOURCE, TARGET] {
+        world.command(host, &["SET", "{a}sampled", "1"]);
+        world.command(host, &["SET", "{a}other", "1", "EX", "100000"]);
+    }
+    finish_despite(&mut world, |world| {
+        world.command(TARGET, &["FLUSHALL"]);
+        world.command(TARGET, &["SET", "{a}sampled", "1"]);
+    });
+    assert_eq!(target_keys(&world), 3);
+}
+
+#[test]
+fn comparison_is_repeated_if_a_slot_has_left_and_returned() {
+    const OTHER: HostId = HostId(2);
+    let mut world = clusters(&[
+        (TARGET, "0", "16383"),
+        (SOURCE, "0", "8191"),
+        (OTHER, "8192", "16383"),
+    ]);
+    let peer = ArchiveProcess::address(OTHER);
+    let port = peer.port.to_string();
+    world.command(SOURCE, &["CLUSTER", "MEET", &peer.host, &port]);
+    world.run_for(Duration::from_secs(10)).unwrap();
+    finish_despite(&mut world, |world| {
+        // The new key stands for one that the scan has missed.
+        world.command(SOURCE, &["SET", "{b}missed", "1"]);
+        for (from, to) in [(SOURCE, OTHER), (OTHER, SOURCE)] {
+            let id = world.id_of(to).unwrap();
+            let migrate = format!("CLUSTER MIGRATESLOTS SLOTSRANGE 3300 3300 NODE {id}");
+            world.command(from, &Vec::from_iter(migrate.split(' ')));
+            world.run_for(Duration::from_secs(1)).unwrap();
+        }
+    });
     assert_eq!(target_keys(&world), 2);
 }
 

@@ -49,6 +49,8 @@ pub(super) struct Sampler {
     ranges: Option<Ranges>,
     /// Whether a user lacks the commands for ranges.
     uses_dumps: bool,
+    /// The first large key whose elements could not all be read for the verification.
+    pub(super) partly_verified: Option<Key>,
 }
 
 /// A position in a scan of all databases of a primary.
@@ -82,11 +84,15 @@ impl Sampler {
             unverified: SourceScan::new(),
             ranges: None,
             uses_dumps: false,
+            partly_verified: None,
         }
     }
 
     pub(super) fn set_primary(&mut self, address: Address) {
-        *self = Self::new(self.io.clone(), address);
+        *self = Self {
+            partly_verified: self.partly_verified.take(),
+            ..Self::new(self.io.clone(), address)
+        };
     }
 
     pub(super) fn restart_verification(&mut self) {
@@ -254,9 +260,12 @@ impl Sampler {
         }
         if let [Sample { key, content, .. }] = &samples[..]
             && let Content::Length(_, len, _) = content
-            && !self.uses_dumps
         {
-            self.ranges = Some(Ranges::new(key.clone(), *len, self.budget.range_len()));
+            if self.uses_dumps {
+                self.partly_verified.get_or_insert_with(|| key.clone());
+            } else {
+                self.ranges = Some(Ranges::new(key.clone(), *len, self.budget.range_len()));
+            }
         }
         self.unverified = scan;
         Ok(samples)
@@ -347,6 +356,8 @@ impl Sampler {
             let refusal = Refusal::of(text.as_bytes());
             if refusal.may_pass() && refusal != Refusal::Full {
                 return Err(LinkError::Refused(text));
+            } else if refusal == Refusal::Full {
+                self.partly_verified.get_or_insert(key);
             } else if is_forbidden(&text)
                 && (args[0] != "HPEXPIRETIME" || refusal == Refusal::Denied)
             {

@@ -696,6 +696,11 @@ impl<'a> Session<'a> {
         if let Some(reason) = denial {
             self.io.unverified(reason);
         }
+        for key in (self.shards.active()).filter_map(|shard| shard.sampler.partly_verified.as_ref())
+        {
+            let key = describe_key(key.db, &key.name);
+            (self.io).unverified(format!("the source cannot send all of the large key {key}"));
+        }
         let is_paused = !self.follower.paused.is_empty();
         Ok(Status::of(&self.shards).conclude(errors, late, is_paused)?)
     }
