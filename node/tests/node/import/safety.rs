@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use super::{Cluster, import, succeeded};
 use crate::harness::{
-    Client, REDIS_7, REDIS_8, Server, free_port, output_text, peers, run, shoal, words,
+    Client, REDIS_7, REDIS_8, Server, free_port, json_lines, output_text, peers, run, shoal, words,
 };
 
 /// A source, a target and a directory for the state file.
@@ -582,4 +582,14 @@ fn import_is_unverified_if_the_source_denies_a_check_for_missed_keys() {
         succeeded(&run("--replace --accept-unverified"));
     }
     assert_eq!(cluster.size(), 1);
+}
+
+#[test]
+fn import_with_json_names_each_kept_key_in_an_event() {
+    let setup = Setup::new();
+    setup.run(&["SET", "taken", "source"]);
+    assert_eq!(setup.cluster.text(&["SET", "taken", "target"]), "OK");
+    let events = json_lines(&succeeded(&setup.import(&["--keep", "--json"])));
+    let kept = events.iter().find(|event| event["event"] == "kept");
+    assert_eq!(kept.unwrap()["key"], "taken");
 }

@@ -133,7 +133,8 @@ impl<'a> Report<'a> {
     /// Names the first of the `count` keys that the pass has not written.
     fn list_kept(&self, count: u64) {
         for key in self.kept.listed() {
-            (self.print)(&key.to_string());
+            let event = json!({"event": "kept", "database": key.database, "key": key.name});
+            self.console.emit(event, &key.to_string());
         }
         if count > 0 {
             (self.print)(&format!(
