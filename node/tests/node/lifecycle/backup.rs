@@ -71,6 +71,21 @@ fn restore_with_keep_names_the_first_keys_whose_values_it_skips() {
     assert_contains!(output, "were not copied, nor were 3 more");
 }
 
+#[test]
+fn restore_of_a_backup_that_cannot_be_read_back_is_unverified() {
+    let server = Server::start(&["--repl-diskless-sync-delay", "0"]);
+    let (dir, address) = (tempfile::tempdir().unwrap(), server.address());
+    server.ok(&["SET", "k", "v"]);
+    execute(&["backup", &address, path_of(&dir)]);
+    server.ok(&words("ACL SETUSER default -dump"));
+    for flags in [&[][..], &["--keep"], &["--replace"]] {
+        server.ok(&["FLUSHALL"]);
+        let args = [&["restore", path_of(&dir), &address, "--yes"], flags].concat();
+        expect_unverified(shoal_command(&args), "refuses a read of 1 key");
+        assert_eq!(server.text(&["GET", "k"]), "v");
+    }
+}
+
 /// Returns an address that forwards its connections to each of `targets` in turn.
 pub(super) fn start_load_balancer(targets: Vec<String>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();

@@ -17,7 +17,7 @@ use super::scan::Budget;
 use super::source::Source;
 use super::{Import, PassStats, modules};
 use crate::piece::Piece;
-use crate::writer::Command;
+use crate::writer::{Command, is_forbidden};
 
 /// The maximum number of passes that compare the target with the source. The import fails if the
 /// last pass still finds differences.
@@ -50,6 +50,14 @@ impl Import {
             let is_disturbed = stats.resharded || stats.has_lost_keys || stats.may_be_flushed;
             if stats.written == 0 && !is_disturbed {
                 break;
+            }
+        }
+        // A value that cannot be read is no evidence of a difference.
+        if self.unread > 0 {
+            let keys = plural(self.unread, "key", "keys");
+            (self.io).unverified(format!("The target refuses a read of {keys}"));
+            if stats.written + stats.taken <= self.unread {
+                (stats.written, stats.taken) = (0, 0);
             }
         }
         // Unlike the copy, a comparison skips only the keys whose values differ.
@@ -111,6 +119,7 @@ impl Import {
         // Clear the list of keys that could not be copied. This pass retries all of them, so they
         // would otherwise be counted twice.
         self.refused = CopyErrors::default();
+        self.unread = 0;
         self.begin_pass("comparing", source)?;
         let budget = self.budget().await?;
         let mut batch = read(&io, source, done).await?;
@@ -194,6 +203,8 @@ impl Import {
             let asked = self.io.unix().0;
             let replies = self.query(pipeline, ttl_then_dump).await?;
             for (entry, reply) in pipeline.iter().zip(replies.chunks(2)) {
+                let is_missing = reply.first() == Some(&Frame::Integer(-2));
+                self.unread += u64::from(!is_missing && reply.iter().any(is_refused_read));
                 match target_has_entry(
                     entry,
                     reply,
@@ -208,6 +219,11 @@ impl Import {
         }
         Ok(differing)
     }
+}
+
+/// Returns whether `reply` shows that the user may not read a value.
+pub(super) fn is_refused_read(reply: &Frame) -> bool {
+    (reply.as_error()).is_some_and(|error| is_forbidden(&String::from_utf8_lossy(error)))
 }
 
 /// Returns whether the target has an equal copy of `entry`. `reply` holds the target's replies to

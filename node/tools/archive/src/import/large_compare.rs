@@ -128,6 +128,7 @@ async fn read_whole(
     digest: &mut Digest,
 ) -> Result<bool, String> {
     let reply = call(import, entry, &["DUMP".into(), entry.key.clone()]).await?;
+    import.unread += u64::from(super::compare::is_refused_read(&reply));
     if reply == Frame::Null {
         return Ok(true);
     }

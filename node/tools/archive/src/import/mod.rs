@@ -211,6 +211,7 @@ impl Import {
             copies: None,
             has_removed_keys: false,
             refused: CopyErrors::default(),
+            unread: 0,
         })
     }
 
@@ -342,4 +343,6 @@ struct Import {
     /// Whether that list has removed keys.
     has_removed_keys: bool,
     refused: CopyErrors,
+    /// The number of keys whose values the target has refused to return in the latest comparison.
+    unread: u64,
 }
