@@ -52,7 +52,7 @@ ssh() {
 shoal() {
     case $* in
         *--yes* | *--dry-run* | *--list* | *--verify*) command shoal "$@" ;;
-        'apply shoal.conf --complete') command shoal "$@" ;;
+        'apply shoal.conf') command shoal "$@" ;;
         apply\ * | backup\ * | call\ * | drain\ * | failover\ * | replace\ * | restore\ *)
             command shoal "$1" --yes "${@:2}"
             ;;

@@ -68,7 +68,7 @@ lose_a_shard() {
     copy_conf node.conf db-6.example
     start_nodes db-6.example
     is_ready db-6.example
-    echo 'cluster-autopilot-shards 2' | shoal apply - "$NODE"
+    echo 'cluster-autopilot-shards 2' | shoal apply - "$NODE" --partial
     eventually has_two_shards
     archive_passes_now
     shards=$(shoal top --json "$NODE" | jq --slurp 'map(select(.event == "node"))

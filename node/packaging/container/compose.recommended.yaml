@@ -15,7 +15,7 @@
 # Further nodes are spares until you ask for more shards:
 #
 #   docker compose up -d --scale node=3
-#   echo cluster-autopilot-shards 3 | docker compose exec -T founder-1 shoal apply /dev/stdin 6379 --yes
+#   echo cluster-autopilot-shards 3 | docker compose exec -T founder-1 shoal apply - 6379 --partial --yes
 #
 # Repeat --scale in every later `docker compose up`, which otherwise removes those containers. They
 # have anonymous volumes, which are not reused after `docker compose down`. Use `stop` and `start`

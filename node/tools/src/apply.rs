@@ -10,7 +10,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
-use shoal_lifecycle::{Action, Config, ConfigFile, Error, Host, Members, Operation, Plan, Target};
+use shoal_lifecycle::{
+    Action, Config, ConfigFile, Error, Host, Members, Operation, Plan, Step, Target,
+};
 use shoal_platform::error_text;
 
 use crate::console::{Console, ConsoleOptions};
@@ -33,8 +35,8 @@ const NO_CLUSTER: u8 = 3;
 const DRIFT: u8 = 4;
 const FILE_LEN_MAX: u64 = 16 << 20;
 
-/// Compare a configuration file with a managed cluster, and change the cluster to match it. What the
-/// file does not mention is left alone, unless you add --complete.
+/// Compare a configuration file with a managed cluster, and change the cluster to match it. The
+/// options that the file omits are reset, and the users that it omits are deleted.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "shoal apply", bin_name = "shoal apply", version)]
 #[command(mut_arg("yes", |yes| yes.requires("nodes")))]
@@ -44,9 +46,15 @@ pub(crate) struct Options {
     /// Any running member, or several with commas. Without one, the file is only validated.
     #[arg(value_name = "NODE")]
     nodes: Option<Endpoints>,
-    /// Take the file as complete: reset the options that it omits, and delete the users that it omits.
-    #[arg(long)]
+    /// Take the file as the description of the whole cluster. This is the default.
+    #[arg(long, conflicts_with_all = ["partial", "previous"])]
     complete: bool,
+    /// Change only what the file mentions, and leave all other options and users alone.
+    #[arg(long)]
+    partial: bool,
+    /// Like --partial, but also remove the options and users that only this earlier file has.
+    #[arg(long, value_name = "FILE", requires = "before_restart")]
+    previous: Option<PathBuf>,
     /// A member to drain, named as for shoal drain.
     #[arg(long, value_name = "MEMBER", value_parser = parse_members, requires = "nodes")]
     drain: Vec<Members>,
@@ -66,6 +74,12 @@ pub(crate) struct Options {
     console: ConsoleOptions,
     #[command(flatten)]
     login: Login,
+}
+
+impl Options {
+    const fn is_partial(&self) -> bool {
+        self.partial || self.previous.is_some()
+    }
 }
 
 pub(crate) fn main() -> ExitCode {
@@ -110,6 +124,7 @@ async fn run(
     config.lock = Some("shoal apply".into());
     let mut driver = OperationDriver::new(access, Operation::apply(member.into(), target, config));
     let plan = make_plan(&mut driver, console).await?;
+    check_deletions(&plan, options)?;
     let is_met = plan.steps.is_empty() && plan.unmet.is_empty();
     let needs_operator = !plan.needs_restart.is_empty() || !plan.outdated_files.is_empty();
     if console.is_dry_run() && (!is_met || needs_operator) {
@@ -146,6 +161,23 @@ async fn run(
     Ok(Vec::from_iter(lines.chain([verdict(&last, options)])).join("\n"))
 }
 
+/// Fails if a deployment tool would delete users without having said who owns them. Nobody reads its
+/// plan, and its file may never have had the users that operators create by command.
+fn check_deletions(plan: &Plan, options: &Options) -> Result<(), String> {
+    let deleted = plan.steps.iter().filter_map(|step| match step {
+        Step::DeleteUser(name) => Some(name.as_str()),
+        _ => None,
+    });
+    let names = Vec::from_iter(deleted).join(", ");
+    if names.is_empty() || !options.before_restart || options.complete || options.is_partial() {
+        return Ok(());
+    }
+    Err(format!(
+        "The file lacks these users: {names}. To delete them, add --complete. To delete only those \
+         that an earlier file had, add --previous FILE"
+    ))
+}
+
 /// Returns a sentence for each part of the file that is not known to be in force.
 fn remarks(plan: &Plan) -> impl Iterator<Item = String> {
     let sentences = plan.outdated_files.iter().chain(&plan.unverified).cloned();
@@ -158,17 +190,12 @@ fn verdict(plan: &Plan, options: &Options) -> String {
         true => "The cluster matches",
         false => "The reachable members match",
     };
-    let object = match (remarks(plan).next(), options.complete) {
+    let object = match (remarks(plan).next(), options.is_partial()) {
         (Some(_), _) => "the rest of the file",
-        (None, true) => "the file",
-        (None, false) => "the file's lines",
+        (None, false) => "the file",
+        (None, true) => "the file's lines",
     };
-    // A deployment tool, and not its operator, chooses the flags of a run before a restart.
-    let advice = match options.complete || options.before_restart {
-        true => "",
-        false => ". To compare the options and users that it omits too, add --complete",
-    };
-    format!("{subject} {object}{advice}")
+    format!("{subject} {object}")
 }
 
 fn revocation_advice(options: &Options) -> Option<String> {
@@ -254,39 +281,41 @@ async fn find_member(
     refusal.map_or_else(|| Ok(Err(absent())), Err)
 }
 
-fn read_file(options: &Options) -> Result<ConfigFile, String> {
-    let (path, mut text) = (&options.file, Vec::new());
+fn read_text(path: &Path) -> Result<Vec<u8>, String> {
+    let mut text = Vec::new();
     let source: io::Result<Box<dyn Read>> = match path.to_str() {
         Some("-") => Ok(Box::new(io::stdin())),
         _ => File::open(path).map(|it| Box::new(it) as _),
     };
     let read = source.and_then(|it| it.take(FILE_LEN_MAX + 1).read_to_end(&mut text));
     match read.map_err(|error| format!("Cannot read {}: {}", path.display(), error_text(&error)))? {
-        0 => return Err(format!("{} is empty", path.display())),
-        len if len as u64 > FILE_LEN_MAX => {
-            return Err(format!(
-                "{} exceeds {} MiB",
-                path.display(),
-                FILE_LEN_MAX >> 20
-            ));
-        }
-        _ => {}
+        0 => Err(format!("{} is empty", path.display())),
+        len if len as u64 > FILE_LEN_MAX => Err(format!(
+            "{} exceeds {} MiB",
+            path.display(),
+            FILE_LEN_MAX >> 20
+        )),
+        _ => Ok(text),
     }
-    let parse = match options.nodes.is_none() || options.before_restart {
-        true => ConfigFile::parse,
-        false => ConfigFile::parse_part,
+}
+
+fn read_file(options: &Options) -> Result<ConfigFile, String> {
+    let text = read_text(&options.file)?;
+    let parse = match options.is_partial() {
+        true => ConfigFile::parse_part,
+        false => ConfigFile::parse,
     };
-    let (path, catalog) = (path.as_os_str().as_bytes(), extensions().catalog());
-    let mut includes = Includes {
+    let includes = || Includes {
         dir: PathBuf::new(),
-        is_complete: options.complete,
+        is_complete: !options.is_partial(),
     };
-    let file = parse(path, &text, &mut includes, catalog);
-    let file = match options.complete {
-        true => file.and_then(ConfigFile::into_complete),
-        false => file,
-    };
-    file.map_err(|error| error.to_string())
+    let path = options.file.as_os_str().as_bytes();
+    let file = parse(path, &text, &mut includes(), extensions().catalog());
+    let file = file.map_err(|error| error.to_string())?;
+    Ok(match &options.previous {
+        Some(previous) => file.replacing(&read_text(previous)?, &mut includes()),
+        None => file,
+    })
 }
 
 /// Reads included files.

@@ -138,7 +138,7 @@ hook:
   enabled: true
   # Turn this off if the Job needs objects that the installation creates, such as a pull secret.
   beforeInstall: true
-  # A newer image as REPOSITORY:TAG, if that of the nodes has no `shoal apply`.
+  # A newer image as REPOSITORY:TAG, if that of the nodes is older than the chart.
   image: ""
   # The time without progress after which a shrink fails.
   patienceSeconds: 90

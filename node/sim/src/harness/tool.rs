@@ -25,6 +25,13 @@ pub(super) fn target_of(text: &str) -> Target {
     Target::new(file.expect("the file is valid"))
 }
 
+/// Returns the target of a valid file that describes the whole cluster.
+#[cfg(test)]
+pub(super) fn complete_target_of(text: &str) -> Target {
+    let file = ConfigFile::parse(b"file", text.as_bytes(), &mut NoFiles, Catalog::default());
+    Target::new(file.expect("the file is valid and complete"))
+}
+
 /// Sends commands whose arguments are separated by spaces. Returns `None` if the node is down.
 pub(super) fn open_session(world: &mut World, host: HostId, lines: &[String]) -> Option<Session> {
     let words = Vec::from_iter(lines.iter().map(|it| Vec::from_iter(it.split(' '))));

@@ -190,7 +190,7 @@ fn users_that_are_applied_to_a_standby_log_in_after_its_promotion() {
         format!("{}/backup", path_of(&home)),
     );
     std::fs::write(&file, "user applied on >secret ~* +@all\n").unwrap();
-    expect_success(run_shoal(&["apply", &file, &address, "--yes"]));
+    expect_success(run_shoal(&["apply", &file, &address, "--partial", "--yes"]));
     source
         .client()
         .ok(&words("ACL SETUSER restored on >secret ~* +@all"));

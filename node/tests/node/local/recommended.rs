@@ -165,6 +165,6 @@ fn synchronous_cluster_keeps_a_write_and_a_connection_through_a_kill_and_takes_a
     let mut proxied = Client::try_connect(fourth + PROXY).unwrap();
     proxied.wait_for_reply(&["GET", "user:1"], "Alice");
     let file = home.path().join("shared.conf");
-    let apply = format!("apply {} {fourth} --yes", file.display());
+    let apply = format!("apply {} {fourth} --partial --yes", file.display());
     expect_success(run_shoal(&words(&apply)));
 }

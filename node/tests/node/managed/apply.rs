@@ -49,7 +49,8 @@ fn file_is_validated_without_a_node() {
     expect(run(&file, "--dry-run"), 0, "Nothing was compared");
     expect(run(&file, "--yes"), 2, "<NODE>");
     expect(run(&file, "--complete"), 0, "shoal.conf is valid");
-    expect(run("timeout 60", "--complete"), 1, "is not complete");
+    expect(run("timeout 60", ""), 1, "is not complete");
+    expect(run("timeout 60", "--partial"), 0, "is valid");
     expect(
         run(&format!("{file}requirepas hidden"), ""),
         1,
@@ -62,8 +63,8 @@ fn file_is_validated_without_a_node() {
         ("absent/*.conf", 1, "absent/"),
     ] {
         let text = format!("include {pattern}\n{file}");
-        expect(run(&text, ""), 0, "is valid");
-        expect(run(&text, "--complete"), code, part);
+        expect(run(&text, "--partial"), 0, "is valid");
+        expect(run(&text, ""), code, part);
     }
     let relative = format!("{file}include conf.d/a.conf");
     expect(run(&relative, ""), 1, "dir, which is /no/such/directory");
@@ -79,7 +80,8 @@ fn file_is_validated_without_a_node() {
 fn dry_run_reports_drift_and_the_password_changes_with_the_file() {
     let (nodes, home) = (founded(3, &[]), tempfile::tempdir().unwrap());
     let contacts = format!("127.0.0.1:{},{}", free_port(), nodes[0].address());
-    let run = |text: &str, args: &str| apply(home.path(), text, &format!("{contacts} {args}"));
+    let run =
+        |text: &str, args: &str| apply(home.path(), text, &format!("{contacts} --partial {args}"));
     let login = |password| nodes[1].text(&["AUTH", password]);
     let file = "requirepass hidden\nmaxmemory 1gb\n";
     expect(run(file, "--dry-run"), 4, "Change the password");
@@ -98,7 +100,13 @@ fn dry_run_reports_drift_and_the_password_changes_with_the_file() {
     // This login is the password that the file replaces.
     let path = home.path().join("shoal.conf");
     std::fs::write(&path, "requirepass newer").unwrap();
-    let args = ["apply", path.to_str().unwrap(), &contacts, "--yes"];
+    let args = [
+        "apply",
+        path.to_str().unwrap(),
+        &contacts,
+        "--partial",
+        "--yes",
+    ];
     let environment = [
         ("REDISCLI_AUTH", "hidden"),
         ("SHOAL_PREVIOUS_PASS", "hidden"),
@@ -149,21 +157,25 @@ fn verdict_covers_only_what_was_compared() {
     let mut intern = nodes[1].client();
     assert_eq!(intern.text(&["AUTH", "intern", "any"]), "OK");
 
-    let advice = "matches the file's lines. To compare the options and users that it omits too";
-    expect(run("", "--dry-run"), 0, advice);
-    expect(run("", "--dry-run --complete"), 4, "Delete the user intern");
-    expect(run("hz often", "--yes --complete"), 1, "hz: ");
     expect(
-        run("", "--yes --complete"),
+        run("", "--dry-run --partial"),
         0,
-        "The cluster matches the file\n",
+        "matches the file's lines",
     );
+    expect(run("", "--dry-run"), 4, "Delete the user intern");
+    expect(run("hz often", "--yes"), 1, "hz: ");
+    let fragment = apply(home.path(), "hz 17", &format!("{address} --yes"));
+    expect(fragment, 1, "add --partial");
+    let unattended = run("", "--yes --before-restart");
+    expect(unattended, 1, "lacks these users: intern");
+    assert_eq!(intern.text(&["PING"]), "PONG");
+    expect(run("", "--yes"), 0, "The cluster matches the file\n");
     assert_contains!(nodes[2].text(&["AUTH", "intern", "any"]), "WRONGPASS");
     assert_eq!(intern.try_text(&["PING"]), None);
     expect(run("", "--dry-run --complete"), 0, matches);
 
     for lines in ["rename-command FLUSHDB hidden", "hz 17\ndir /other"] {
-        let (code, output) = run(lines, "--yes");
+        let (code, output) = run(lines, "--yes --partial");
         assert!(!output.contains("matches the file"), "{output}");
         expect((code, output), 0, "matches the rest of the file");
     }
@@ -181,7 +193,7 @@ fn lone_survivor_is_a_cluster() {
         run_shoal_with(&args, &[("SHOAL_CLUSTER_SECRET", SECRET)]);
         cluster_info(&nodes[0]).is_some_and(|info| info.get("cluster_known_nodes") == Some("1"))
     });
-    let result = apply(home.path(), "hz 17", &format!("{address} --yes"));
+    let result = apply(home.path(), "hz 17", &format!("{address} --partial --yes"));
     expect(result, 0, "Set hz to 17");
 }
 
@@ -209,13 +221,17 @@ fn edits_change_the_shards_the_mode_and_the_secret_under_checked_writes() {
     let mut edit = |lines: &str, step: &str| {
         file += lines;
         expect(
-            apply(home.path(), &file, &format!("{} --yes", seeds[0])),
+            apply(home.path(), &file, &format!("{} --partial --yes", seeds[0])),
             0,
             step,
         );
         // The autopilot may still move replicas, and each then writes a new AOF.
         let plan = wait_long("the replicas' AOFs", || {
-            let plan = apply(home.path(), &file, &format!("{} --dry-run", seeds[1]));
+            let plan = apply(
+                home.path(),
+                &file,
+                &format!("{} --partial --dry-run", seeds[1]),
+            );
             let mut steps = plan
                 .1
                 .lines()
@@ -284,7 +300,7 @@ fn complete_file_has_drifted_until_a_restart_would_keep_its_options() {
     let local = "aof-load-truncated no";
     let file = format!("{}\ntimeout 3600\n{local}\n", common.join("\n"));
     let contact = nodes[0].address();
-    let run = |flag: &str| apply(home.path(), &file, &format!("{contact} --complete {flag}"));
+    let run = |flag: &str| apply(home.path(), &file, &format!("{contact} {flag}"));
 
     // The cluster must store this value too, although the nodes have it already.
     for node in &nodes {

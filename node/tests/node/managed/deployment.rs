@@ -534,7 +534,7 @@ fn compose_file_forms_the_recommended_setup_and_shards_it_over_scaled_containers
     let edit = "cluster-autopilot-grace 2\ncluster-autopilot-shards 3\n";
     let founder = &project.nodes[0].1;
     founder.write("/edit.conf", edit);
-    founder.wait_for_success(&words("shoal apply /edit.conf 6379 --yes"));
+    founder.wait_for_success(&words("shoal apply /edit.conf 6379 --partial --yes"));
     let has_three_shards = || project.cli("cluster info").contains("cluster_size:3");
     let grown = poll_until(READY_MAX, PROBE_INTERVAL, has_three_shards);
     assert!(

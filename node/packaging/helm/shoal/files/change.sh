@@ -34,28 +34,38 @@ falls() {
     differs "$1" && [ "$new" != 0 ] && ! { [ "$old" != 0 ] && [ "$new" -ge "$old" ]; }
 }
 
-# Prints the new options. `shoal apply` keeps what they omit, so a mode that the release no longer
-# has is turned off explicitly.
-options() {
-    local line
-    cat /wanted/shoal.conf
-    for line in 'sync-replication no' 'min-sync-replicas 1' 'sync-read-lease 0' 'standby no'; do
-        [[ -z $(value installed "${line% *}") || -n $(value wanted "${line% *}") ]] || echo "$line"
-    done
+configuration() {
+    cat /wanted/shoal.conf && sh /wanted/start.sh --print
 }
 
+# Prints the lines that match a pattern, and that only one release has. The arguments are that
+# release, the other one, and the pattern.
+only_in() {
+    grep -Ei "^\s*($3)" "/$1/shoal.conf" | grep -vxFf "/$2/shoal.conf" || true
+}
+
+# Shortens each user's line to its name, because its rules have the hashes of its passwords.
+hide_rules() {
+    sed -E 's/^((without )?\s*user\s+\S+).*/\1/I'
+}
+
+# Operators may create users and set options by command, so only those of the installed release are
+# removed.
 apply() {
-    { options && sh /wanted/start.sh --print; } |
+    configuration |
         SHOAL_CLUSTER_SECRET=${RUNNING_SECRET:-} shoal apply - "$members" \
-            --yes --timeout "$PATIENCE" "${tls[@]}" --before-restart --nodes "$(value wanted nodes)" \
-            --drain "$NAME-$(value wanted nodes).." --memory-limit "$(value wanted memory-limit)"
+            --yes --timeout "$PATIENCE" "${tls[@]}" --before-restart --previous /installed/shoal.conf \
+            --nodes "$(value wanted nodes)" --drain "$NAME-$(value wanted nodes).." \
+            --memory-limit "$(value wanted memory-limit)"
 }
 
 # Prints the changes that are unsafe or have no effect without `shoal apply`.
 changes() {
     local name
-    options | grep -Ei '^\s*(cluster-autopilot|cluster-name|sync-re|min-sync|standby|user\s)' |
-        grep -vxFf /installed/shoal.conf || true
+    {
+        only_in wanted installed 'cluster-autopilot|cluster-name|sync-re|min-sync|standby|user\s'
+        only_in installed wanted 'sync-re|min-sync|standby|user\s' | sed 's/^/without /'
+    } | hide_rules
     for name in nodes maxmemory memory-limit; do
         ! falls $name || echo "$name $(value wanted $name)"
     done
@@ -83,8 +93,8 @@ has_pods() {
 }
 
 has_apply() {
-    [[ $(shoal --help 2>&1) = *'shoal apply '* ]] && return
-    echo "This image has no 'shoal apply', so the configuration is neither validated nor applied" >&2
+    [[ $(shoal --help 2>&1) = *'shoal apply '* && $(shoal apply --help) = *--previous* ]] && return
+    echo "This image is older than the chart, so the configuration is neither validated nor applied" >&2
     return 1
 }
 
@@ -92,7 +102,7 @@ if [ ! -e /installed/shoal.conf ]; then
     has_apply || exit 0
     # The installation may be about to create the Secret.
     export SHOAL_CLUSTER_SECRET=${SHOAL_CLUSTER_SECRET:-placeholder-for-validation} CLIENT_PASSWORD=${CLIENT_PASSWORD:-placeholder}
-    { cat /wanted/shoal.conf && sh /wanted/start.sh --print; } | shoal apply -
+    configuration | shoal apply - --partial
     exit
 fi
 : "${SHOAL_CLUSTER_SECRET:?the Secret lacks the key cluster-secret}" "${CLIENT_PASSWORD:?the Secret lacks the key password}"

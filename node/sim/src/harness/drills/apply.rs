@@ -15,7 +15,7 @@ use crate::harness::recovery::reach_target;
 use crate::harness::run::Run;
 use crate::harness::setup::Policy;
 use crate::harness::target;
-use crate::harness::tool::{KILLED, Tool, target_of};
+use crate::harness::tool::{KILLED, Tool, complete_target_of, target_of};
 
 const SECRETS: [&str; 2] = [SECRET, "another-secret-of-the-simulated-cluster"];
 /// The options that differ between the nodes' files.
@@ -58,13 +58,7 @@ impl File {
             Some(own_file) => {
                 let is_common =
                     |line: &&str| !OWN_OPTIONS.iter().any(|name| line.starts_with(name));
-                let mut target =
-                    target_of(&Vec::from_iter(own_file.lines().filter(is_common)).join("\n"));
-                target.file = target
-                    .file
-                    .into_complete()
-                    .expect("a node's file is complete");
-                target
+                complete_target_of(&Vec::from_iter(own_file.lines().filter(is_common)).join("\n"))
             }
             None => target_of(&self.lines(cluster)),
         };

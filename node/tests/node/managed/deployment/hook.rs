@@ -34,7 +34,10 @@ fn hook_without_a_cluster_or_apply_admits_only_changes_that_need_neither() {
         ("image.tag=new,nodes=5,resources.limits.memory=2Gi", None),
         ("nodes=3", Some("nodes 3")),
         ("autopilot.grace=5", Some("cluster-autopilot-grace 5")),
-        ("syncReplication.enabled=false", Some("sync-replication no")),
+        (
+            "syncReplication.enabled=false",
+            Some("without sync-replication"),
+        ),
         ("maxmemory=1gb", Some("maxmemory 1gb")),
         ("resources.limits.memory=1G", Some("memory-limit")),
         ("auth.password=second", Some("other credentials")),
@@ -109,6 +112,17 @@ fn hook_applies_the_values_to_a_running_cluster() {
         expect_success(upgrade(installed, wanted));
         expect_option("sync-replication", mode);
     }
+
+    let user = format!("config=user former on #{} +ping", "0".repeat(64));
+    expect_success(upgrade("nodes=3", &user));
+    assert_eq!(cli("first", "acl setuser manual on"), "OK");
+    assert_contains!(cli("first", "acl users"), "former");
+    expect_success(upgrade(&user, "nodes=3"));
+    let users = cli("first", "acl users");
+    assert!(
+        users.contains("manual") && !users.contains("former"),
+        "{users}"
+    );
 
     // After two changes, the secret with which the pods have started is no longer valid.
     let [second, third] = ["b", "c"].map(|it| format!("auth.clusterSecret={}", it.repeat(16)));

@@ -4,6 +4,7 @@ use shoal_config::options::Id;
 
 use super::Target;
 use super::edit::{Edit, uncommitted_shard};
+use super::omitted::LAYOUT;
 use super::running::Running;
 use crate::cluster::Node;
 
@@ -24,11 +25,7 @@ pub(super) fn pending(running: &Running<'_>, target: &Target) -> Vec<(Edit, Stri
     if target.is_before_restart {
         return waits;
     }
-    let layout = [
-        Id::CLUSTER_AUTOPILOT_SHARDS,
-        Id::CLUSTER_UNSHARDED_DATABASES,
-    ];
-    if layout.iter().any(|id| file.stated.contains(id))
+    if LAYOUT.iter().any(|id| file.stated.contains(id))
         && let Some(text) = unplaced_keys(nodes)
     {
         waits.push((Edit::AwaitConversion, text));

@@ -1,5 +1,7 @@
 //! A configuration file, read as a node reads it, together with the options that it mentions.
 
+mod previous;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_config::options::{self, Id};
@@ -12,6 +14,7 @@ use super::omitted;
 use super::users::DEFAULT;
 use crate::error::{Error, refuse};
 use crate::io::printable;
+use previous::Mentions;
 
 /// The lines that every member of a managed cluster has, and that a part of a file may omit.
 const MANAGED: &[u8] = b"cluster-enabled yes\ncluster-managed yes\ncluster-auth require\n\
@@ -42,29 +45,35 @@ pub struct ConfigFile {
     pub(super) unverified_logins: Vec<String>,
     /// The rules of each user of the file, or of its `aclfile`.
     pub(super) users: BTreeMap<Vec<u8>, Vec<Vec<u8>>>,
+    /// The users of the file that this one [replaces](Self::replacing).
+    previous_users: BTreeSet<Vec<u8>>,
     pub(super) catalog: Catalog,
     warnings: Vec<String>,
 }
 
 impl ConfigFile {
-    /// Parses `text`, with which a node must be able to start. `path` names it in errors, `host`
-    /// reads the files that it refers to, and `catalog` has the commands that ACL rules may name.
+    /// Parses a file that describes the whole cluster. An option that it omits has its default, and
+    /// a user that it omits must not exist. `path` names `text` in errors, `host` reads the files
+    /// that it refers to, and `catalog` has the commands that ACL rules may name.
     ///
     /// # Errors
-    /// Returns [`Error::Refused`] with the file, the line and the reason. The text has no secret.
+    /// Returns [`Error::Refused`] with the file, the line and the reason if a node could not start
+    /// with the file, if the file lacks the cluster's identity, if its `aclfile` cannot be read, or
+    /// if its users override its `requirepass`. The text has no secret.
     pub fn parse(
         path: &[u8],
         text: &[u8],
         host: &mut dyn Host,
         catalog: Catalog,
     ) -> Result<Self, Error> {
-        Self::load(Config::new(), path, text, host, catalog)
+        Self::parse_part(path, text, host, catalog)?.into_complete()
     }
 
-    /// Like [`Self::parse`], but `text` may omit the lines that make a node a managed one.
+    /// Like [`Self::parse`], but `text` has only the lines to change. The options and users that it
+    /// omits are left alone.
     ///
     /// # Errors
-    /// See [`Self::parse`].
+    /// Returns [`Error::Refused`] if a line is invalid.
     pub fn parse_part(
         path: &[u8],
         text: &[u8],
@@ -77,28 +86,55 @@ impl ConfigFile {
         Self::load(config, path, text, host, catalog)
     }
 
-    /// Declares that the file describes the whole cluster. An option that it omits then has its
-    /// default, and a user that it omits must not exist.
-    ///
-    /// # Errors
-    /// Returns [`Error::Refused`] if the file is only a part of a node's file, if its `aclfile` could
-    /// not be read, or if its users override its `requirepass`.
-    pub fn into_complete(mut self) -> Result<Self, Error> {
+    /// Declares that a [part](Self::parse_part) replaces the file `previous`. The options that only
+    /// `previous` has then return to their defaults, and the users that only it has are deleted.
+    /// The invalid lines of `previous` are ignored, so that a mistake in it can be corrected.
+    #[must_use]
+    pub fn replacing(mut self, previous: &[u8], host: &mut dyn Host) -> Self {
+        let previous = Mentions::of(previous, host);
+        let options = omitted::options_with_defaults().filter(|id| {
+            previous.options.contains(id)
+                && !omitted::LAYOUT.contains(id)
+                && !id.definition().is_sensitive()
+        });
+        self.stated.extend(options);
+        self.previous_users = previous.users;
+        self
+    }
+
+    /// Returns whether the user `name` must lose its rules, because the file no longer has it.
+    pub(super) fn revokes(&self, name: &[u8]) -> bool {
+        !self.users.contains_key(name) && (self.is_complete || self.previous_users.contains(name))
+    }
+
+    /// Returns whether the file says anything about users or passwords.
+    pub(super) fn has_logins(&self) -> bool {
+        !self.users.is_empty()
+            || !self.previous_users.is_empty()
+            || self.stated.contains(&Id::REQUIREPASS)
+    }
+
+    fn into_complete(mut self) -> Result<Self, Error> {
         if let Some(id) = (omitted::REQUIRED.iter()).find(|id| !self.stated.contains(id)) {
             refuse!(
-                "The file is not complete, because it lacks {}. Use the file with which the nodes \
-                 start",
+                "The file is not complete, because it lacks {}. Include the file with which the \
+                 nodes start, or add --partial to change only these lines",
                 id.definition().name
             );
         }
         if !self.unverified_logins.is_empty() {
             return Err(Error::Refused(self.unverified_logins.join("\n")));
         }
-        let ids = omitted::options_with_defaults().filter(|id| !self.stated.contains(id));
+        // The follower gives a standby the layout of its source.
+        let is_standby = self.config.read(options::STANDBY);
+        let ids = omitted::options_with_defaults()
+            .filter(|id| !(self.stated.contains(id) || is_standby && omitted::LAYOUT.contains(id)));
         self.omitted.extend(ids);
         self.stated.extend(&self.omitted);
         let omits_shards = self.omitted.contains(&Id::CLUSTER_AUTOPILOT_SHARDS);
-        omitted::add_initial_layout(&mut self.config, omits_shards);
+        if !is_standby {
+            omitted::add_initial_layout(&mut self.config, omits_shards);
+        }
         self.is_complete = true;
         Ok(self)
     }
@@ -185,6 +221,7 @@ impl ConfigFile {
             is_complete: false,
             unverified_logins,
             users,
+            previous_users: BTreeSet::new(),
             warnings: warnings.iter().map(|it| printable(it.as_bytes())).collect(),
             config,
             catalog,

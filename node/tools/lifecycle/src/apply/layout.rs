@@ -323,8 +323,10 @@ impl<'a> Layout<'a> {
         let listed = new;
         let file = &self.target.file;
         // Beside an option that allows keys of any slots, `cluster-start-unsharded` implies no list.
-        let states_none = file.is_complete && !config.read(options::CLUSTER_START_UNSHARDED);
-        if file.is_complete && !file.has_line(Id::CLUSTER_UNSHARDED_DATABASES) {
+        let states_none = file.is_complete
+            && file.stated.contains(&Id::CLUSTER_UNSHARDED_DATABASES)
+            && !config.read(options::CLUSTER_START_UNSHARDED);
+        if file.omitted.contains(&Id::CLUSTER_UNSHARDED_DATABASES) {
             // Further databases exist only after a restart.
             let count = self.running.text(Id::CLUSTER_DATABASES).parse();
             let count = count.unwrap_or(usize::MAX);

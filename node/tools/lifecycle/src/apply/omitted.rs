@@ -13,6 +13,12 @@ pub(super) const REQUIRED: [Id; 5] = [
     Id::CLUSTER_AUTH_SECRET,
 ];
 
+/// The options that say how the keys are spread over shards.
+pub(super) const LAYOUT: [Id; 2] = [
+    Id::CLUSTER_AUTOPILOT_SHARDS,
+    Id::CLUSTER_UNSHARDED_DATABASES,
+];
+
 /// The options whose omission means nothing, because their value has another source.
 const EXEMPT: [Id; 8] = [
     // Only the first start reads this one.

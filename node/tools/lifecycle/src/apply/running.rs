@@ -76,7 +76,7 @@ impl<'a> Running<'a> {
             );
         };
         let mut request = Request::to(&newest.address).with("INFO server");
-        if !file.users.is_empty() || file.stated.contains(&Id::REQUIREPASS) {
+        if file.has_logins() {
             request = request.with("ACL LIST").with("ACL WHOAMI");
         }
         let replies = io.query(request).await?;

@@ -44,7 +44,7 @@ pub(super) fn compare(
 
     let omits_default = !file.users.contains_key(DEFAULT);
     let sets_password = file.has_line(Id::REQUIREPASS) && omits_default;
-    let resets_default = file.is_complete && omits_default;
+    let resets_default = file.revokes(DEFAULT);
     let default = users.get(DEFAULT);
     let is_disabled = default.is_some_and(|it| it.flags().contains(UserFlags::OFF));
     if sets_password && is_disabled && !resets_default {
@@ -133,12 +133,13 @@ pub(super) fn compare(
     Ok(edits)
 }
 
-/// Returns the users that a complete file lacks.
+/// Returns the users that must be deleted, because the file lacks them.
 fn unlisted<'a>(running: &'a Running<'_>, target: &Target) -> impl Iterator<Item = &'a Vec<u8>> {
     let (file, built_in) = (&target.file, [DEFAULT, NodeLogin::USER.as_bytes()]);
-    running.users.keys().filter(move |name| {
-        file.is_complete && !file.users.contains_key(*name) && !built_in.contains(&&name[..])
-    })
+    running
+        .users
+        .keys()
+        .filter(move |name| file.revokes(name) && !built_in.contains(&&name[..]))
 }
 
 /// Returns the rules of `user`, except those for its passwords.

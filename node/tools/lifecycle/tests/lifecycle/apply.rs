@@ -196,7 +196,7 @@ fn invalid_file_is_reported_with_its_line_and_without_secrets() {
         whole
             .unwrap_err()
             .to_string()
-            .contains("cluster-auth-secret is not set")
+            .contains("lacks cluster-name")
     );
 }
 
@@ -530,6 +530,30 @@ fn run_before_a_restart_changes_only_what_the_restart_cannot() {
         harness
             .command(A, "CLUSTER INFO")
             .contains("cluster_unsharded_databases:0-15")
+    );
+}
+
+#[test]
+fn file_that_replaces_another_removes_only_what_that_one_had() {
+    let mut harness = cluster(&THREE, "");
+    let previous =
+        "hz 17\nUSER former on\nuser kept on\nuser default on nopass ~* &* +@all -keys\n";
+    harness.apply(&target(previous));
+    harness.apply(&target("user reader on\nuser manual on\ntimeout 3600"));
+    let previous = format!("{previous}aclfile users.acl\nmistyped line\n");
+    let mut wanted = before_restart("user kept on");
+    wanted.file = wanted.file.replacing(previous.as_bytes(), &mut Files);
+    let trace = harness.apply(&wanted);
+    assert_eq!(
+        trace.kinds(),
+        "unset-option delete-user delete-user set-user"
+    );
+    assert_eq!(trace.plan.needs_restart, ["hz"]);
+    let users = harness.command(B, "ACL LIST");
+    let parts = ["former", "reader", "-keys", "kept", "manual"];
+    assert_eq!(
+        parts.map(|part| users.contains(part)),
+        [false, false, false, true, true]
     );
 }
 

@@ -21,9 +21,18 @@ fn without(name: &str) -> String {
     Vec::from_iter(lines).join("\n")
 }
 
+fn parse_complete(text: &str) -> Result<ConfigFile, Error> {
+    ConfigFile::parse(
+        b"shoal.conf",
+        text.as_bytes(),
+        &mut Files,
+        Catalog::default(),
+    )
+}
+
 fn complete(text: &str) -> Target {
-    let mut target = target(text);
-    target.file = target.file.into_complete().unwrap();
+    let mut target = target("");
+    target.file = parse_complete(text).unwrap();
     target
 }
 
@@ -39,8 +48,7 @@ fn file_that_cannot_describe_the_cluster_is_rejected() {
             "requirepass has no effect",
         ),
     ] {
-        let file = parse(&text).unwrap();
-        let error = file.into_complete().unwrap_err().to_string();
+        let error = parse_complete(&text).unwrap_err().to_string();
         assert!(
             error.contains(reason) && !error.contains("hidden"),
             "{error}"
@@ -278,6 +286,21 @@ fn change_that_the_plan_has_not_shown_is_not_undone() {
         let file = complete(&whole("timeout 3600"));
         harness.assert_not_applied(&file, "since the plan was shown");
     }
+}
+
+#[test]
+fn standby_loses_an_omitted_user_but_keeps_the_layout_of_its_source() {
+    let mut harness = cluster(&SIX, "");
+    harness.apply(&target("cluster-autopilot-shards 2\nuser former on"));
+    harness.is_dry_run = true;
+    harness.command(A, "CLUSTER CONFIG-SET standby no");
+    harness.advance(Duration::from_secs(1));
+    let trace = harness.apply_killed(&complete(&whole("standby yes")), 0);
+    let steps = described(&trace.plan);
+    assert_eq!(
+        steps, "Delete the user former, which the file lacks",
+        "{trace:#?}"
+    );
 }
 
 #[test]
