@@ -16,7 +16,7 @@ use shoal_lifecycle::{
 use shoal_platform::error_text;
 
 use crate::console::{Console, ConsoleOptions};
-use crate::drain::{parse_members, single_names};
+use crate::drain::{Membership, parse_members, single_names};
 use crate::extensions::extensions;
 use crate::plan::{execute, make_plan, steps_of};
 use crate::remote::{
@@ -58,6 +58,8 @@ pub(crate) struct Options {
     /// A member to drain, named as for shoal drain.
     #[arg(long, value_name = "MEMBER", value_parser = parse_members, requires = "nodes")]
     drain: Vec<Members>,
+    #[command(flatten)]
+    membership: Membership,
     /// Fail if there is no progress for this long.
     #[arg(long, value_name = "SECONDS", default_value_t = 120)]
     timeout: u32,
@@ -121,6 +123,7 @@ async fn run(
     let mut config = Config::default();
     config.timeout = Duration::from_secs(options.timeout.into());
     config.transfer_timeout = 10 * config.timeout;
+    config.require_member = options.membership.is_required();
     config.lock = Some("shoal apply".into());
     let mut driver = OperationDriver::new(access, Operation::apply(member.into(), target, config));
     let plan = make_plan(&mut driver, console).await?;

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::Parser;
+use clap::{Args, Parser};
 use shoal_lifecycle::{Config, Members, NodeRef, Operation};
 
 use crate::console::{Console, ConsoleOptions};
@@ -27,13 +27,29 @@ pub(crate) struct Options {
     /// Cancel the drain if the autopilot does no work for this long.
     #[arg(long, value_name = "SECONDS", default_value_t = 120)]
     timeout: u32,
-    /// Fail if a name is not that of a member, instead of counting it as drained.
-    #[arg(long)]
-    require_member: bool,
+    #[command(flatten)]
+    membership: Membership,
     #[command(flatten)]
     console: ConsoleOptions,
     #[command(flatten)]
     login: Login,
+}
+
+/// The options of the commands that remove members.
+#[derive(Args, Clone, Copy, Debug, Default)]
+pub(crate) struct Membership {
+    /// Fail if a node to drain, remove or replace is not a member. This is the default.
+    #[arg(long, conflicts_with = "if_member")]
+    require_member: bool,
+    /// Count a node that is not a member as removed, so that a script can repeat the command.
+    #[arg(long)]
+    if_member: bool,
+}
+
+impl Membership {
+    pub(crate) const fn is_required(self) -> bool {
+        self.require_member || !self.if_member
+    }
 }
 
 pub(crate) fn main() -> ExitCode {
@@ -77,7 +93,7 @@ async fn run(options: &Options, console: &Console) -> Result<String, String> {
     resolve_dead_members(&access, &address, single_names(&mut members)).await;
     let mut config = Config::default();
     config.timeout = Duration::from_secs(options.timeout.into());
-    config.require_member = options.require_member;
+    config.require_member = options.membership.is_required();
     let operation = Operation::drain(address.into(), members, config);
     let mut driver = OperationDriver::new(access, operation);
     let plan = make_plan(&mut driver, console).await?;

@@ -10,6 +10,7 @@ use shoal_lifecycle::{
 };
 
 use crate::console::{Console, ConsoleOptions};
+use crate::drain::Membership;
 use crate::plan::{execute, make_plan, steps_of};
 use crate::remote::{
     Address, Endpoints, Login, LoginOptions, OperationDriver, bypass_proxy, parse_member,
@@ -31,9 +32,8 @@ struct Common {
     /// or databases.
     #[arg(long)]
     allow_differences: bool,
-    /// Fail if the node to remove or replace is not a member, instead of counting it as removed.
-    #[arg(long)]
-    require_member: bool,
+    #[command(flatten)]
+    membership: Membership,
     #[command(flatten)]
     console: ConsoleOptions,
     #[command(flatten)]
@@ -63,7 +63,7 @@ impl Conversion {
             timeout: self.timeout,
             allow_eviction: false,
             allow_differences: false,
-            require_member: false,
+            membership: Membership::default(),
             console: self.console,
             login: self.login,
         };
@@ -434,7 +434,7 @@ fn reach(
         config.transfer_timeout = 10 * config.timeout;
         config.allow_eviction = common.allow_eviction;
         config.allow_differences = common.allow_differences;
-        config.require_member = common.require_member;
+        config.require_member = common.membership.is_required();
         config.migrate_auth = access.auth_args();
         // A dry run must not interrupt the autopilot.
         config.lock = (!console.is_dry_run()).then(|| format!("shoal {}", command_of(&goal)));

@@ -125,6 +125,8 @@ impl Tool {
     ) -> Self {
         let mut config = Config::default();
         config.lock = Some("operator".into());
+        // The operator repeats a removal that was interrupted.
+        config.require_member = false;
         (config.timeout, config.transfer_timeout) = (timeout, timeout);
         Self {
             operation: operation(Address::new(member.to_string(), CLIENT_PORT), config),

@@ -60,7 +60,7 @@ fn list_of_nodes_works_while_the_first_is_down() {
         (&["call", &list, "PING"][..], "PONG"),
         (&["top", "--once", &list], "3 nodes"),
         (
-            &["drain", &list, "absent-9..", "--dry-run"],
+            &["drain", &list, "absent-9..", "--if-member", "--dry-run"],
             "Nothing to do",
         ),
         (&["rebalance", &list, "--dry-run"], "Nothing to do"),

@@ -18,9 +18,10 @@ fn replica_is_promoted_and_the_former_primary_is_removed_by_the_beginning_of_its
     let output = execute(&["remove-replica", &member, prefix]);
     assert_contains!(output, &format!("removed {old}, which can be stopped"));
     assert_eq!(shape(&nodes[0]).1, 5);
-    assert_contains!(execute(&["remove-replica", &member, &old]), "Warning");
-    let args = ["remove-shard", &member, &old, "--require-member"];
-    assert_fails(&args, "is not a member");
+    for command in ["remove-replica", "remove-shard"] {
+        assert_fails(&[command, &member, &old], "is not a member");
+        assert_contains!(execute(&[command, &member, &old, "--if-member"]), "Warning");
+    }
 
     let output = execute(&["replace", &member, &nodes[2].id(), &old, "--json"]);
     let events = json_lines(&output);

@@ -88,7 +88,10 @@ fn dry_run_reports_drift_and_the_password_changes_with_the_file() {
     expect(run(file, ""), 1, "add --yes");
     expect(run(&format!("{file}hz often"), "--yes"), 1, "shoal.conf:3");
     assert_eq!(nodes[1].text(&["PING"]), "PONG");
-    expect(run(file, "--yes --drain pod-9"), 0, "pod-9 is not a member");
+    for (flag, code) in [("--yes", 1), ("--yes --if-member", 0)] {
+        let result = run(file, &format!("{flag} --drain pod-9"));
+        expect(result, code, "pod-9 is not a member");
+    }
     assert_eq!(login("hidden"), "OK");
     expect(run(file, "--dry-run"), 0, "Nothing to do");
     expect(

@@ -36,13 +36,13 @@ fn marks(node: &Node) -> Option<String> {
 fn drain_retires_its_own_contact_and_a_dead_pod_and_can_be_repeated() {
     let mut nodes = pods(5);
     nodes[4].kill();
-    let args = "pod-0.db.invalid pod-4 pod-9 --yes";
+    let args = "pod-0.db.invalid pod-4 pod-9 --if-member --yes";
     let output = expect_success(drain(&nodes[0], args));
     for part in ["have left", "join again", "1 name matched no member"] {
         assert_contains!(output, part);
     }
     assert_eq!(nodes[1].view().unwrap().0.len(), 3);
-    let again = "pod-0 pod-4 --yes";
+    let again = "pod-0 pod-4 --if-member --yes";
     assert_contains!(expect_success(drain(&nodes[1], again)), "Nothing to do");
     expect_failure(drain(&nodes[0], "pod-1 --yes"), "is in no cluster");
 }
@@ -51,8 +51,12 @@ fn drain_retires_its_own_contact_and_a_dead_pod_and_can_be_repeated() {
 fn drain_that_cannot_finish_removes_only_its_own_marks() {
     let nodes = pods(3);
     let (node, other) = (&nodes[0], nodes[2].id());
-    for reason in ["not a member", "may have left already"] {
-        expect_failure(drain(node, "pod-9 --require-member"), reason);
+    let wrong_address = format!("127.0.0.1:{}", crate::harness::free_port());
+    for name in ["pod-9", "pod-1 pod-9", "pod-9..", "db-1..", &wrong_address] {
+        expect_failure(
+            drain(node, &format!("{name} --yes")),
+            "may have left already",
+        );
     }
     expect_failure(drain(node, "pod-0 pod-1 pod-2"), "No running member");
     expect_failure(drain(node, "pod-1"), "add --yes");

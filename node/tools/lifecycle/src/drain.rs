@@ -11,6 +11,7 @@ use crate::contacts::{AutopilotWatch, Contacts, in_no_cluster};
 use crate::error::{Error, refuse};
 use crate::goal::{Config, NodeRef};
 use crate::io::{Effect, Io, Request};
+use crate::planner::MAY_HAVE_LEFT;
 use crate::step::{Plan, Step};
 use crate::survey::Surveyor;
 
@@ -86,9 +87,7 @@ impl Leaving {
             match (cluster.nodes(), ids.is_empty()) {
                 ([alone], true) => return Err(in_no_cluster(&alone.address)),
                 ([_, _, ..], false) => leaving.ids.extend(ids),
-                _ if config.require_member => {
-                    refuse!("{absent}. A node that was being drained may have left already")
-                }
+                _ if config.require_member => refuse!("{absent}. {MAY_HAVE_LEFT}"),
                 _ => leaving.warnings.push(absent),
             }
         }
@@ -115,6 +114,13 @@ pub(crate) async fn run(
         .survey()
         .await?;
     let leaving = Leaving::resolve(&io, &cluster, &names, &config).await?;
+    for name in names.iter().filter(|_| config.require_member) {
+        if let Members::Numbered { prefix, first } = name
+            && !(cluster.members()).any(|node| name.selects_by_number(node) == Some(true))
+        {
+            refuse!("No member is {prefix}{first} or has a higher number. {MAY_HAVE_LEFT}");
+        }
+    }
     let plan = Plan {
         steps: leaving.steps(&cluster),
         warnings: leaving.warnings,

@@ -263,8 +263,8 @@ pub struct Config {
     /// warning, instead of failing with [`Error::Unfit`](crate::Error::Unfit). The default is
     /// `false`.
     pub allow_differences: bool,
-    /// Whether the removal or replacement of a node that is not a member fails, instead of counting
-    /// as done. The default is `false`.
+    /// Whether the drain, removal or replacement of a node that is not a member fails, instead of
+    /// counting as done. The default is `true`.
     pub require_member: bool,
     /// The description under which the operation holds the topology lock of a managed cluster, such
     /// as `shoal rebalance`. The driver must then obey [`Request::holds_lock`](crate::Request).
@@ -286,7 +286,7 @@ impl Default for Config {
             migrate_auth: Vec::new(),
             allow_eviction: false,
             allow_differences: false,
-            require_member: false,
+            require_member: true,
             lock: None,
         }
     }

@@ -36,6 +36,10 @@ const STEPS_MAX: usize = 20_000;
 /// The minimum number of voters, or else of primaries with slots, for a majority to remain after one fails.
 pub(crate) const VOTERS_MIN: usize = 3;
 
+/// The advice for a name that belongs to no member.
+pub(crate) const MAY_HAVE_LEFT: &str =
+    "Check the spelling. If the node may have left already, add --if-member";
+
 /// The result of choosing one step.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Next {
@@ -126,8 +130,12 @@ impl Planner {
         if let Some(name) = goal.member() {
             check_port_is_no_prefix(cluster, name)?;
         }
-        if config.require_member {
-            goal.member().map(id).transpose()?;
+        if let Goal::RemoveShard(name) | Goal::RemoveReplica(name) | Goal::Replace { old: name, .. } =
+            goal
+            && config.require_member
+            && cluster.find(name)?.is_none()
+        {
+            refuse!("{name} is not a member of this cluster. {MAY_HAVE_LEFT}");
         }
         Ok(match goal.clone() {
             Goal::AddShard { primary, replicas } => Self::AddShard { primary, replicas },

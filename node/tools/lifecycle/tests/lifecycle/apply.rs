@@ -653,6 +653,9 @@ fn values_that_belong_to_single_nodes_and_other_spellings_are_no_difference() {
         prefix: "db-".into(),
         first: 3,
     }];
+    harness.config.require_member = true;
+    harness.assert_not_applied(&wanted, "No member has a hostname of db-");
+    harness.config.require_member = false;
     let plan = harness.apply(&wanted).plan;
     assert!(
         plan.steps.is_empty() && plan.needs_restart.is_empty(),

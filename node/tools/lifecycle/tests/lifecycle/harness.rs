@@ -141,10 +141,13 @@ impl Harness {
     }
 
     pub fn of(world: World) -> Self {
+        let mut config = Config::default();
+        // The tests repeat their goals, including removals.
+        config.require_member = false;
         Self {
             world,
             writer: Writer::new(),
-            config: Config::default(),
+            config,
             names: BTreeMap::new(),
             dialed: BTreeSet::new(),
             before_confirmation: None,

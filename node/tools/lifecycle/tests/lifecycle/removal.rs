@@ -161,7 +161,7 @@ fn ambiguous_prefix_is_refused() {
 }
 
 #[test]
-fn address_of_no_member_warns_or_fails_on_request() {
+fn address_of_no_member_fails_unless_it_may_have_left() {
     let mut harness = Harness::new(3);
     let (old, new, force) = (member(Y), address(E), false);
     let replace = Goal::Replace { old, new, force };
@@ -170,11 +170,11 @@ fn address_of_no_member_warns_or_fails_on_request() {
         Goal::RemoveReplica(member(Y)),
         replace,
     ] {
+        harness.config = shoal_lifecycle::Config::default();
+        harness.assert_refused(&goal, "is not a member");
         harness.config.require_member = false;
         let plan = harness.reach(&goal).plan;
         assert!(plan.steps.is_empty() && plan.warnings[0].contains("already removed"));
-        harness.config.require_member = true;
-        harness.assert_refused(&goal, "is not a member");
     }
 }
 
