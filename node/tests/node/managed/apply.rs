@@ -68,6 +68,12 @@ fn file_is_validated_without_a_node() {
     }
     let relative = format!("{file}include conf.d/a.conf");
     expect(run(&relative, ""), 1, "dir, which is /no/such/directory");
+    expect(run(&format!("{file}port 0"), ""), 1, "are both 0");
+    expect(
+        run(&format!("{file}port 6380"), ""),
+        1,
+        "both use port 6380",
+    );
     expect(run("", ""), 1, "is empty");
     expect(
         run(&file, &format!("127.0.0.1:{}", free_port())),
@@ -318,4 +324,22 @@ fn complete_file_has_drifted_until_a_restart_would_keep_its_options() {
     }
     // No node's file has the shared option.
     wait_long("no drift", || run("--dry-run").0 == Some(0));
+}
+
+#[test]
+fn removed_founders_are_drift_until_the_nodes_files_lack_them() {
+    let (nodes, home) = (founded(3, &[]), tempfile::tempdir().unwrap());
+    let without_founders = |text: String| text.replace("cluster-founders", "# founders");
+    let file = without_founders(common_file(&nodes));
+    let args = format!("{} --dry-run", nodes[0].address());
+    let run = || apply(home.path(), &file, &args);
+    wait_long("the drift", || {
+        run().1.contains("still have cluster-founders")
+    });
+    assert_eq!(run().0, Some(4));
+    for path in nodes.iter().map(|node| node.file("redis.conf")) {
+        let text = std::fs::read_to_string(&path).unwrap();
+        std::fs::write(path, without_founders(text)).unwrap();
+    }
+    wait_long("no drift", || run().0 == Some(0));
 }

@@ -213,6 +213,8 @@ pub enum Step {
     AwaitAof(Name),
     /// Waits until all members have given the keys of a converted database their new slots.
     AwaitConversion,
+    /// Waits until the autopilot has given every shard this number of replicas.
+    AwaitReplicas(usize),
 }
 
 impl Step {
@@ -256,6 +258,7 @@ impl Step {
             Self::DeleteUser(_) => "delete-user",
             Self::AwaitAof(_) => "await-aof",
             Self::AwaitConversion => "await-conversion",
+            Self::AwaitReplicas(_) => "await-replicas",
         }
     }
 
@@ -474,6 +477,10 @@ impl fmt::Display for Step {
             Self::DeleteUser(name) => write!(f, "Delete the user {name}, which the file lacks"),
             Self::AwaitAof(node) => write!(f, "Wait until {node} has written its AOF"),
             Self::AwaitConversion => f.write_str("Wait until all keys have their new slots"),
+            Self::AwaitReplicas(count) => {
+                let replicas = plural(*count, "replica", "replicas");
+                write!(f, "Wait until every shard has {replicas}")
+            }
         }
     }
 }

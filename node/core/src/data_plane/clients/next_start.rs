@@ -93,7 +93,11 @@ impl NextStart {
                 }
             }
         };
-        Lines::from_iter(field.map(|(name, text)| (name.into(), text)))
+        let has_founders = |file: &Config| !file.read(options::CLUSTER_FOUNDERS).is_empty();
+        let founders =
+            (self.file.as_ref().is_ok_and(has_founders)).then(|| ("restart_founders", "1".into()));
+        let fields = field.into_iter().chain(founders);
+        Lines::from_iter(fields.map(|(name, text)| (name.into(), text)))
     }
 
     /// Returns the options that would get another value.

@@ -28,6 +28,7 @@ pub(super) enum Edit {
     AwaitCommits,
     AwaitAof(Name),
     AwaitConversion,
+    AwaitReplicas(usize),
     Unshare(Id),
     SetLocal(Id, Vec<u8>, Vec<Name>),
     /// The arguments of `ACL SETUSER`.
@@ -53,6 +54,7 @@ impl Edit {
             Self::AwaitCommits => Step::AwaitCommits,
             Self::AwaitAof(node) => Step::AwaitAof(node.clone()),
             Self::AwaitConversion => Step::AwaitConversion,
+            Self::AwaitReplicas(count) => Step::AwaitReplicas(*count),
             Self::DeleteUser(name) => Step::DeleteUser(printable(name)),
             Self::Unshare(id) => Step::UnsetOption(id.definition().name),
             Self::SetLocal(id, value, nodes) => Step::SetLocalOption {
@@ -120,6 +122,14 @@ impl Edit {
             Self::AwaitAof(node) => await_file(contacts, node, config).await,
             Self::AwaitConversion => {
                 await_cluster(contacts, config, |it| effects::unplaced_keys(it.up())).await
+            }
+            Self::AwaitReplicas(count) => {
+                let is_done = |cluster: &Cluster, _: &AutopilotStatus| {
+                    let is_loading = |node: &Node| node.primary.is_some() && !node.is_synced();
+                    effects::lacking_replicas(cluster, *count).is_none()
+                        && !cluster.up().any(is_loading)
+                };
+                await_autopilot(contacts, config, is_done).await
             }
             Self::DeleteUser(name) => contacts.send("ACL DELUSER", &[name]).await.map(drop),
             Self::Unshare(id) => {

@@ -1,12 +1,13 @@
 //! Finds the settings that are made, but whose effect is incomplete, as after an interruption.
 
-use shoal_config::options::Id;
+use shoal_config::options::{self, Id};
 
 use super::Target;
 use super::edit::{Edit, uncommitted_shard};
 use super::omitted::LAYOUT;
-use super::running::Running;
-use crate::cluster::Node;
+use super::running::{Running, is_flagged};
+use crate::cluster::{Cluster, Node};
+use crate::step::plural;
 
 /// Returns a wait for each incomplete effect, with a description of what is missing.
 pub(super) fn pending(running: &Running<'_>, target: &Target) -> Vec<(Edit, String)> {
@@ -39,7 +40,41 @@ pub(super) fn pending(running: &Running<'_>, target: &Target) -> Vec<(Edit, Stri
     {
         waits.push((Edit::AwaitCommits, text));
     }
+    if let Some(count) = wanted_replicas(target)
+        && has_nodes_for(running, target, count)
+        && let Some(text) = lacking_replicas(running.cluster, count)
+    {
+        waits.push((Edit::AwaitReplicas(count), text));
+    }
     waits
+}
+
+/// Returns the number of replicas per shard that must exist when the operation ends.
+pub(super) fn wanted_replicas(target: &Target) -> Option<usize> {
+    let is_stated = target.file.stated.contains(&Id::CLUSTER_AUTOPILOT_REPLICAS);
+    let count = target.file.config.read(options::CLUSTER_AUTOPILOT_REPLICAS);
+    (is_stated && !target.is_before_restart).then_some(count as usize)
+}
+
+/// Returns whether the autopilot can give each shard `replicas` replicas from the running members.
+fn has_nodes_for(running: &Running<'_>, target: &Target, replicas: usize) -> bool {
+    let (file, present) = (&target.file, running.cluster.shard_count());
+    let shards = running.future_text(Id::CLUSTER_AUTOPILOT_SHARDS, file);
+    let shards = shards.parse().map_or(present, |wanted| present.min(wanted));
+    running.future_text(Id::CLUSTER_AUTOPILOT, file) == "yes"
+        && (running.staying()).all(|node| node.is_up() && !is_flagged(running.cluster, node))
+        && running.data_nodes().count() >= shards * (replicas + 1)
+}
+
+/// Describes the first shard that has fewer than `wanted` replicas, in any state.
+pub(super) fn lacking_replicas(cluster: &Cluster, wanted: usize) -> Option<String> {
+    let primaries = cluster.up().filter(|node| !node.slots.is_empty());
+    let mut counts = primaries.map(|node| (node.name(), cluster.replicas_of(node.id).count()));
+    let (primary, count) = counts.find(|(_, count)| *count < wanted)?;
+    Some(format!(
+        "The shard of {primary} has {count} of the {} of cluster-autopilot-replicas",
+        plural(wanted, "replica", "replicas")
+    ))
 }
 
 /// Describes the first of `nodes` that is still moving the keys of a converted database.

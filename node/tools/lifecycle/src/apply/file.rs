@@ -1,5 +1,6 @@
 //! A configuration file, read as a node reads it, together with the options that it mentions.
 
+pub(super) mod ports;
 mod previous;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -125,6 +126,7 @@ impl ConfigFile {
         if !self.unverified_logins.is_empty() {
             return Err(Error::Refused(self.unverified_logins.join("\n")));
         }
+        ports::check(|id| self.config.display(id)).map_err(Error::Refused)?;
         // The follower gives a standby the layout of its source.
         let is_standby = self.config.read(options::STANDBY);
         let ids = omitted::options_with_defaults()

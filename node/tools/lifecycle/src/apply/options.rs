@@ -11,6 +11,7 @@ use shoal_settings::shoal_acl::Policy;
 
 use super::edit::{Edit, shown};
 use super::editor::Editor;
+use super::file::ports;
 use super::running::Running;
 use super::{Target, layout, omitted};
 use crate::cluster::Node;
@@ -77,7 +78,13 @@ pub(super) fn compare(
     changed: &Changed,
 ) -> Result<Differences, Error> {
     check_standby(running, target)?;
+    for (_, values) in running.data_nodes() {
+        let own = |id| values.get(&id).cloned().unwrap_or_default();
+        let stated = |id| (target.file.stated_value(id)).filter(|_| target.file.has_line(id));
+        ports::check(|id| stated(id).unwrap_or_else(|| own(id))).map_err(Error::Refused)?;
+    }
     let mut found = Differences::default();
+    (found.needs_restart).extend(has_other_renames(running, target).then_some("rename-command"));
     let is_plain = |id: &&Id| !SPECIAL.contains(id) && !layout::OPTIONS.contains(id);
     for &id in target.file.stated.iter().filter(is_plain) {
         let values = running.data_nodes();
@@ -112,6 +119,23 @@ pub(super) fn compare(
         );
     }
     Ok(found)
+}
+
+/// Returns whether a node has renamed or removed other commands than the file does.
+fn has_other_renames(running: &Running<'_>, target: &Target) -> bool {
+    let renames = &target.file.config.directives().renamed_commands;
+    let wanted = BTreeSet::from_iter(renamed_commands(renames));
+    running.data_nodes().any(|(node, _)| {
+        let own = running.renamed.get(&node.id).cloned().unwrap_or_default();
+        !own.is_superset(&wanted) || target.file.is_complete && own != wanted
+    })
+}
+
+/// Returns the original names in `rename-command` lines. The new ones serve as passwords.
+pub(super) fn renamed_commands(renames: &[(Vec<u8>, Vec<u8>)]) -> impl Iterator<Item = String> {
+    let is_new_name = |name: &[u8]| renames.iter().any(|(_, to)| to.eq_ignore_ascii_case(name));
+    let originals = renames.iter().filter(move |(from, _)| !is_new_name(from));
+    originals.map(|(from, _)| printable(from).to_ascii_uppercase())
 }
 
 /// One option of the file.

@@ -4,6 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use shoal_config::options::Id;
+
 use super::Target;
 use super::running::Running;
 use crate::cluster::Node;
@@ -30,7 +32,20 @@ pub(super) fn outdated(
         let names = names.join(", ");
         format!("A restart of {names} would {effect}")
     };
-    groups.into_iter().map(sentence).collect()
+    let sentences = groups.into_iter().map(sentence);
+    sentences.chain(founders(running, target)).collect()
+}
+
+/// Names the nodes whose own files still have the founders that the target has dropped.
+fn founders(running: &Running<'_>, target: &Target) -> Option<String> {
+    let nodes = (running.data_nodes()).filter(|(node, _)| running.founding.contains(&node.id));
+    let names = Vec::from_iter(nodes.map(|(node, _)| node.name().to_string())).join(", ");
+    (!names.is_empty() && !target.file.has_line(Id::CLUSTER_FOUNDERS)).then(|| {
+        format!(
+            "The files of {names} still have cluster-founders, so these nodes could form an empty \
+             cluster after losing their disks. {UPDATE}"
+        )
+    })
 }
 
 fn effect_of_restart(node: &Node, needs_restart: &[&str]) -> Option<String> {

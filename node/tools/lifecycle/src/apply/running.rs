@@ -12,6 +12,7 @@ use shoal_slots::NodeId;
 
 use super::ConfigFile;
 use super::edit::shown;
+use super::file::ports;
 use crate::cluster::{Cluster, Node};
 use crate::error::{Error, refuse};
 use crate::io::{Io, Request};
@@ -47,6 +48,10 @@ pub(super) struct Running<'a> {
     pub(super) shared: Option<BTreeSet<Id>>,
     /// The options for which the shared settings override the first node's file.
     pub(super) overridden: BTreeSet<Id>,
+    /// The commands that each of `nodes` has renamed or removed.
+    pub(super) renamed: BTreeMap<NodeId, BTreeSet<String>>,
+    /// The nodes whose own files have `cluster-founders`.
+    pub(super) founding: BTreeSet<NodeId>,
     /// The rules of each user, if the file has users or a password.
     pub(super) users: BTreeMap<Vec<u8>, Vec<Vec<u8>>>,
     /// The user as which this operation has logged in, if `users` were queried.
@@ -87,9 +92,21 @@ impl<'a> Running<'a> {
             let (name, rules) = acl_user(line.as_bytes()?)?;
             Some((name.to_vec(), rules.map(<[u8]>::to_vec).collect()))
         });
-        let wanted = Vec::from_iter(file.stated.union(&NEEDED.into()).copied());
+        let needed = BTreeSet::from_iter(NEEDED.into_iter().chain(ports::OPTIONS));
+        let wanted = Vec::from_iter(file.stated.union(&needed).copied());
         let values = query_values(io, &nodes, &wanted).await?;
+        let (mut renamed, mut founding) = (BTreeMap::new(), BTreeSet::new());
+        let requests = (nodes.iter()).map(|node| Request::to(&node.address).with("INFO server"));
+        for (node, replies) in nodes.iter().zip(io.exchange(requests.collect()).await) {
+            let info = Info::from(&replies?.remove(0)?);
+            let names = info.get("renamed_commands").into_iter();
+            let names = names.flat_map(|list| list.split(','));
+            renamed.insert(node.id, names.map(String::from).collect());
+            founding.extend(info.get("restart_founders").map(|_| node.id));
+        }
         Ok(Self {
+            renamed,
+            founding,
             cluster,
             leaving,
             nodes: nodes.into_iter().zip(values).collect(),
@@ -127,12 +144,11 @@ impl<'a> Running<'a> {
         absent.map(Node::name).collect()
     }
 
-    /// Returns whether the running members have lost contact with a majority of the voters. Those
-    /// may have changed the settings since.
+    /// Returns whether at most half of the voters have replied. The others may have newer settings,
+    /// even if no member has flagged them yet.
     pub(super) fn lacks_majority(&self) -> bool {
         let voters = self.cluster.voters();
-        let is_lost = |node: &&Node| !node.is_up() && is_flagged(self.cluster, node);
-        let lost = voters.clone().filter(is_lost).count();
+        let lost = voters.clone().filter(|node| !node.is_up()).count();
         lost > 0 && 2 * lost >= voters.count()
     }
 
@@ -195,7 +211,7 @@ fn id_of(name: &str) -> Option<Id> {
 }
 
 /// Returns whether at least half of the running members flag `node` as failing.
-fn is_flagged(cluster: &Cluster, node: &Node) -> bool {
+pub(super) fn is_flagged(cluster: &Cluster, node: &Node) -> bool {
     let views = cluster
         .up()
         .filter_map(|peer| peer.status.view.get(&node.id));

@@ -2,12 +2,13 @@
 //!
 //! The comparison of an option adds those that depend on its values.
 
-use shoal_config::options::{self, Id};
+use shoal_config::options::Id;
 
+use super::effects::{lacking_replicas, wanted_replicas};
+use super::options::renamed_commands;
 use super::running::Running;
 use super::{ConfigFile, Target};
 use crate::io::printable;
-use crate::step::plural;
 
 pub(super) fn lines(running: &Running<'_>, target: &Target) -> Vec<String> {
     let file = &target.file;
@@ -31,34 +32,22 @@ pub(super) fn lines(running: &Running<'_>, target: &Target) -> Vec<String> {
     lines
 }
 
-/// Describes a shard that has fewer replicas than the file asks for. The autopilot adds them at its
-/// own pace, and only if it has nodes, so the operation does not wait for them.
+/// Describes a shard that has fewer replicas than the file asks for, although no step adds any.
 pub(super) fn missing_replicas(running: &Running<'_>, target: &Target) -> Option<String> {
-    let (config, cluster) = (&target.file.config, running.cluster);
-    if !target.file.stated.contains(&Id::CLUSTER_AUTOPILOT_REPLICAS) || target.is_before_restart {
-        return None;
-    }
-    let wanted = config.read(options::CLUSTER_AUTOPILOT_REPLICAS) as usize;
-    let primaries = cluster.up().filter(|node| !node.slots.is_empty());
-    let mut counts = primaries.map(|node| (node.name(), cluster.replicas_of(node.id).count()));
-    let (primary, count) = counts.find(|(_, count)| *count < wanted)?;
+    let text = lacking_replicas(running.cluster, wanted_replicas(target)?)?;
     Some(format!(
-        "The shard of {primary} has {count} of the {} of cluster-autopilot-replicas. The autopilot \
-         adds the others from spare nodes, so start some if there are none",
-        plural(wanted, "replica", "replicas")
+        "{text}. Start more nodes, which the autopilot then adds"
     ))
 }
 
-/// Omits the new names, which serve as passwords.
+/// The nodes reveal which commands they have renamed, but not the new names.
 fn renames(file: &ConfigFile) -> Option<String> {
     let renames = &file.config.directives().renamed_commands;
-    let is_new_name = |name: &[u8]| renames.iter().any(|(_, to)| to.eq_ignore_ascii_case(name));
-    let originals = renames.iter().filter(|(from, _)| !is_new_name(from));
-    let names = Vec::from_iter(originals.map(|(from, _)| printable(from).to_ascii_uppercase()));
-    (!renames.is_empty()).then(|| {
+    let names = Vec::from_iter(renamed_commands(renames));
+    renames.iter().any(|(_, to)| !to.is_empty()).then(|| {
         format!(
-            "rename-command ({}) was not compared, and takes effect only when a node restarts with \
-             the file. To forbid a command at once, remove it from the users' rules",
+            "The new names of rename-command ({}) were not compared, and take effect only when a \
+             node restarts with the file",
             names.join(", ")
         )
     })

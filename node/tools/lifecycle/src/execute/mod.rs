@@ -176,6 +176,7 @@ impl Executor<'_> {
             | Step::AwaitCommits
             | Step::AwaitAof(_)
             | Step::AwaitConversion
+            | Step::AwaitReplicas(_)
             | Step::DeleteUser(_)
             | Step::Drain { .. }
             | Step::Undrain(_) => unreachable!("no goal has the step '{step}'"),

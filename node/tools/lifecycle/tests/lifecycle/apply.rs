@@ -265,6 +265,9 @@ fn unsafe_file_changes_nothing() {
             "must keep one shard",
         ),
         ("cluster-node-timeout 5", "is in milliseconds"),
+        ("port 0", "port and tls-port are both 0"),
+        ("metrics-port 6380", "both use port 6380"),
+        ("proxy-port 17000", "both use port 17000"),
         ("maxclients 3", "would disconnect the nodes"),
         ("maxmemory 1kb", "leave room for 1024"),
         ("standby yes", "cannot become a standby"),
@@ -300,6 +303,8 @@ fn unsafe_file_changes_nothing() {
     assert!(trace.plan.warnings[0].contains("is down"), "{trace:#?}");
 
     harness.kill(B);
+    // No member has flagged the second voter yet.
+    harness.assert_not_applied(&target("hz 17"), "no majority");
     harness.advance(Duration::from_secs(8));
     harness.assert_not_applied(&target("hz 17"), "no majority");
 }

@@ -1,7 +1,7 @@
 //! `INFO server`, `clients`, `cpu`, `cluster` and `keyspace`.
 
 use shoal_config::info_fields::SHOAL_VERSION as VERSION_FIELD;
-use shoal_config::options;
+use shoal_config::{Config, options};
 use shoal_keyspace::Keyspace;
 
 use crate::data_plane::base::{Lines, ProcessInfo, Settings, lines};
@@ -71,11 +71,22 @@ pub(super) fn server(plane: &DataPlane, mode: Mode) -> Lines {
     if let Some(shared) = management.and_then(|it| it.settings.options.as_ref()) {
         let names = Vec::from_iter(shared.iter().map(|id| id.definition().name));
         lines.extend(lines! { "settings_shared_options": names.join(",") });
+        lines.extend(renamed_commands(config).map(|names| ("renamed_commands".into(), names)));
         if let Some(next_start) = management.and_then(|it| it.settings.next_start.as_ref()) {
             lines.extend(next_start.lines(config, shared, holdings(plane)));
         }
     }
     lines
+}
+
+/// Returns the original names of the commands that the node has renamed or removed, if any. The new
+/// names serve as passwords.
+fn renamed_commands(config: &Config) -> Option<String> {
+    let renames = &config.directives().renamed_commands;
+    let is_new_name = |name: &[u8]| renames.iter().any(|(_, to)| to.eq_ignore_ascii_case(name));
+    let originals = renames.iter().filter(|(from, _)| !is_new_name(from));
+    let names = originals.map(|(from, _)| from.to_ascii_uppercase().escape_ascii().to_string());
+    names.reduce(|list, name| format!("{list},{name}"))
 }
 
 fn holdings(plane: &DataPlane) -> Holdings {

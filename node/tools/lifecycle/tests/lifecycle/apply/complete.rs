@@ -57,11 +57,15 @@ fn file_that_cannot_describe_the_cluster_is_rejected() {
 }
 
 #[test]
-fn file_of_a_new_cluster_has_no_drift_even_without_its_founders() {
+fn file_of_a_new_cluster_has_no_drift_but_dropped_founders_are_named() {
     let mut harness = cluster(&THREE, "");
-    for text in [whole(""), without("cluster-founders")] {
-        assert_eq!(harness.apply(&complete(&text)).plan, Plan::default());
-    }
+    assert_eq!(harness.apply(&complete(&whole(""))).plan, Plan::default());
+    let plan = harness.apply(&complete(&without("cluster-founders"))).plan;
+    assert!(
+        plan.steps.is_empty() && plan.needs_restart.is_empty(),
+        "{plan:#?}"
+    );
+    assert!(plan.outdated_files[0].contains("still have cluster-founders"));
 }
 
 #[test]
@@ -337,4 +341,17 @@ fn ordinary_variants_of_a_complete_file_give_the_same_plan() {
         ["set-option", "set-option", "set-user", "delete-user"]
     );
     assert!(plans.iter().all(|plan| *plan == plans[0]), "{plans:#?}");
+}
+
+#[test]
+fn added_or_removed_rename_command_needs_a_restart() {
+    let line = "rename-command keys \"\"\n";
+    let mut harness = cluster(&THREE, line);
+    assert_eq!(harness.apply(&complete(&whole(line))).plan, Plan::default());
+    for wanted in [complete(&whole("")), target("rename-command flushdb \"\"")] {
+        assert_eq!(
+            harness.apply(&wanted).plan.needs_restart,
+            ["rename-command"]
+        );
+    }
 }

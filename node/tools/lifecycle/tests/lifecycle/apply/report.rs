@@ -33,7 +33,7 @@ fn line_without_effect_is_named_with_a_remedy() {
     for (lines, remark) in [
         (
             "rename-command flushdb hidden\nrename-command keys \"\"",
-            "rename-command (FLUSHDB, KEYS) was not compared",
+            "rename-command (FLUSHDB, KEYS) were not compared",
         ),
         ("dir /other", "has dir /other, but the nodes use /data"),
         ("dir data", "dir cannot be compared"),
@@ -117,4 +117,13 @@ fn repeated_run_waits_for_the_keys_of_a_converted_database() {
     let trace = harness.apply(&target("cluster-unsharded-databases 0-15"));
     assert_eq!(trace.kinds(), "await-conversion");
     assert!(harness.world.elapsed() >= end);
+}
+
+#[test]
+fn more_replicas_exist_when_the_operation_ends() {
+    let mut harness = cluster(&SIX, "cluster-autopilot-shards 3\n");
+    let wanted = target("cluster-autopilot-shards 2\ncluster-autopilot-replicas 2");
+    let trace = harness.apply(&wanted);
+    assert!(trace.kinds().ends_with("await-replicas"), "{trace:#?}");
+    assert_eq!(trace.last_plan.unwrap().unverified, [""; 0]);
 }
