@@ -2,7 +2,9 @@
 # the official redis image.
 #
 #   podman build --format docker --build-arg SHOAL_COMMIT=$(git rev-parse HEAD) -t shoal .
-#   podman run -d --name shoal -p 127.0.0.1:6379:6379 -v shoal:/data shoal --appendonly yes
+#   export REDISCLI_AUTH=$(openssl rand -hex 16)
+#   podman run -d --name shoal -p 127.0.0.1:6379:6379 -v shoal:/data shoal --appendonly yes \
+#       --requirepass $REDISCLI_AUTH
 #
 # docker accepts the same arguments, except `--format`, without which podman drops the health check.
 # To skip compiling and use the existing binary in target/release, pass `--build-arg BINARY=ready`.

@@ -32,7 +32,6 @@ x-node: &node
     - -c
     - |
       exec shoal - <<END
-      protected-mode no
       requirepass "$$SHOAL_PASSWORD"
       appendonly yes
       shutdown-on-sigterm failover

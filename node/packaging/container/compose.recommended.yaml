@@ -42,7 +42,6 @@ x-node: &node
     - |
       exec shoal - <<END
       include /usr/share/shoal/recommended.conf
-      protected-mode no
       requirepass "$$SHOAL_PASSWORD"
       cluster-announce-hostname $$(hostname)
       cluster-name shoal

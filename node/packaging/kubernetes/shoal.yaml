@@ -1,12 +1,15 @@
 # An unmanaged cluster of six nodes: three primaries, and a replica for each. For the recommended
 # setup, use the chart in node/packaging/helm/shoal.
 #
+#   kubectl create secret generic shoal --from-literal password=$(openssl rand -hex 32) \
+#       --from-literal cluster-secret=$(openssl rand -hex 32)
 #   kubectl apply -f node/packaging/kubernetes/shoal.yaml
 #   kubectl exec shoal-0 -- shoal ping --cluster --wait 60
 #
 # Build the image with the Dockerfile, push it to a registry that Kubernetes can pull from, and set
-# the `image` fields below. Clients inside this Kubernetes cluster connect to shoal:6379. A pod gets
-# a new IP address each time it starts, so the nodes find each other by hostname.
+# the `image` fields below. Clients inside this Kubernetes cluster connect to shoal:6379 with the
+# password. Use no quote or backslash in the Secret. A pod gets a new IP address each time it starts,
+# so the nodes find each other by hostname.
 apiVersion: v1
 kind: Service
 metadata:
@@ -40,12 +43,12 @@ metadata:
   labels: {app: shoal}
 data:
   shoal.conf: |
-    protected-mode no
     dir /data
     appendonly yes
     cluster-enabled yes
     cluster-node-timeout 5000
     cluster-seeds shoal-nodes
+    cluster-auth require
     # When its pod is terminated, a primary fails over to a replica before it exits.
     shutdown-on-sigterm failover
     # Three quarters of the container's memory limit, which is set in the StatefulSet below.
@@ -98,6 +101,18 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
+          # The secrets are read from standard input, so that they are in no file or command line.
+          command:
+            - sh
+            - -c
+            - |
+              : "${REDISCLI_AUTH:?the password is empty}" "${BUS_SECRET:?the cluster-secret is empty}"
+              exec shoal "$@" - <<END
+              requirepass "$REDISCLI_AUTH"
+              masterauth "$REDISCLI_AUTH"
+              cluster-auth-secret "$BUS_SECRET"
+              END
+            - sh
           args:
             - /etc/shoal/shoal.conf
             - --cluster-announce-hostname
@@ -106,6 +121,11 @@ spec:
             - --availability-zone
             - $(NODE_NAME)
           env:
+            # The probes, and commands that are run with kubectl exec, log in with this variable.
+            - name: REDISCLI_AUTH
+              valueFrom: {secretKeyRef: {name: shoal, key: password}}
+            - name: BUS_SECRET
+              valueFrom: {secretKeyRef: {name: shoal, key: cluster-secret}}
             - name: NODE_NAME
               valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
             - name: POD_NAME
@@ -123,7 +143,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           # A node is ready once the cluster is up and, if the node is a replica, it is
-          # synchronized. A rolling update can then safely stop the next pod. New pods become ready
+          # synchronized. A rolling update then stops the next pod. New pods become ready
           # only after the Job below has added them to the cluster, which requires
           # `podManagementPolicy: Parallel` and `publishNotReadyAddresses`.
           readinessProbe:
@@ -174,6 +194,9 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
+          env:
+            - name: REDISCLI_AUTH
+              valueFrom: {secretKeyRef: {name: shoal, key: password}}
           args:
             - create
             - --wait

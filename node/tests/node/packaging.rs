@@ -7,30 +7,20 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use crate::harness::cluster::run_to_end;
-use crate::harness::{expect_success, shoal, tool};
+use crate::harness::{Server, expect_success, run_shoal, shoal, tool};
 
 #[test]
-fn entrypoint_runs_shoal_without_protected_mode_unless_a_file_sets_it() {
+fn entrypoint_runs_shoal_and_leaves_protected_mode_on() {
     let dir = tempfile::tempdir().unwrap();
-    for (name, text) in [
-        ("plain.conf", "# protected-mode yes\r\nmaxmemory 1gb\r\n"),
-        ("protected.conf", "PROTECTED-MODE yes\n"),
-        ("including.conf", "include other.conf\n"),
-    ] {
-        write(dir.path().join(name), text).unwrap();
-        set_permissions(dir.path().join(name), Permissions::from_mode(0o755)).unwrap();
-    }
+    let file = dir.path().join("plain.conf");
+    write(&file, "maxmemory 1gb\r\n").unwrap();
+    set_permissions(file, Permissions::from_mode(0o755)).unwrap();
     let script = include_str!("../../packaging/container/entrypoint.sh");
     let script = script.replace("exec \"$@\"", "echo \"$@\"");
     for (args, expected) in [
-        ("", "shoal --protected-mode no"),
-        ("--port 1", "shoal --protected-mode no --port 1"),
-        (
-            "./plain.conf --port 1",
-            "shoal ./plain.conf --protected-mode no --port 1",
-        ),
-        ("./protected.conf", "shoal ./protected.conf"),
-        ("./including.conf", "shoal ./including.conf"),
+        ("", "shoal"),
+        ("--port 1", "shoal --port 1"),
+        ("./plain.conf --port 1", "shoal ./plain.conf --port 1"),
         ("./missing.conf", "shoal ./missing.conf"),
         ("add-shard a b", "shoal add-shard a b"),
         ("sh -c true", "sh -c true"),
@@ -123,4 +113,21 @@ fn grafana_queries_are_valid_and_percentiles_are_correct_for_nodes_with_differen
         .args(["test", "rules", "tests.json"])
         .current_dir(&dir);
     expect_success(run_to_end(command));
+}
+
+#[test]
+fn doctor_reports_a_node_that_serves_other_machines_without_a_password() {
+    let server = Server::start(&["--protected-mode", "no"]);
+    let set = |name, value| server.client().ok(&["CONFIG", "SET", name, value]);
+    set("bind", "127.0.0.1");
+    let is_reported = || {
+        let (_, output) = run_shoal(&["doctor", &server.port.to_string()]);
+        output.contains("No password is needed")
+    };
+    assert!(!is_reported());
+    // No machine has this optional address, so the server stays on the loopback interface.
+    set("bind", "127.0.0.1 -192.0.2.1");
+    assert!(is_reported());
+    set("protected-mode", "yes");
+    assert!(!is_reported());
 }

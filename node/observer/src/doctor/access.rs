@@ -18,6 +18,46 @@ const CERTIFICATE_LIFETIME_MIN: u64 = 14 * DAY;
 /// Maximum number of users, and of libraries, that get a finding of their own.
 const DIFFERENCES_MAX: usize = 10;
 
+/// Reports the nodes that serve other machines without a login.
+pub(super) fn open_nodes(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    let open = responsive(cluster).filter(|(_, member)| member.settings.is_open());
+    let nodes = Vec::from_iter(open.map(|(id, _)| id));
+    if !nodes.is_empty() {
+        findings.push(finding(
+            Level::Warning,
+            &nodes,
+            format!("No password is needed for {}", names(cluster, &nodes)),
+            format!(
+                "Protected mode is off, so anyone who can reach the port can use the data. To set \
+                 a password, run: {}",
+                set_password(cluster)
+            ),
+        ));
+    }
+}
+
+/// Reports the users that a managed cluster has, although its nodes' files have the other logins.
+pub(super) fn unlisted_users(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    let mut groups: BTreeMap<&str, Vec<NodeId>> = BTreeMap::new();
+    for (id, member) in responsive(cluster) {
+        if let Some(users) = &member.inspection.unlisted_users {
+            groups.entry(users).or_default().push(id);
+        }
+    }
+    for (users, nodes) in groups {
+        findings.push(finding(
+            Level::Note,
+            &nodes,
+            format!(
+                "The configuration with which {} started lacks these users: {users}",
+                names(cluster, &nodes)
+            ),
+            "They can log in, because the cluster stores its users. If you have removed one from \
+             the file, run shoal apply with that file",
+        ));
+    }
+}
+
 pub(super) fn users(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
     let nodes = responsive(cluster)
         .filter_map(|(id, member)| Some((id, member.server(), member.settings.users.as_ref()?)));

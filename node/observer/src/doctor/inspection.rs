@@ -46,6 +46,8 @@ pub(crate) struct Inspection {
     pub(super) overridden: Option<String>,
     /// Whether a user or a password among those has never been in force.
     pub(super) has_ignored_login: bool,
+    /// The enabled users that the node's files lack, although they have other logins.
+    pub(super) unlisted_users: Option<String>,
     /// The reason why the node could not restart or rejoin with its configuration file.
     pub(super) restart_problem: Option<String>,
     /// The options that a restart with that file would change.
@@ -110,6 +112,7 @@ impl Inspection {
         self.data_may_differ = info.get("data_may_differ") == Some("1");
         self.overridden = info.get("settings_overridden").map(printable);
         self.has_ignored_login = info.get("settings_ignored_login") == Some("1");
+        self.unlisted_users = info.get("settings_unlisted_users").map(printable);
         self.restart_problem = info.get(RESTART_PROBLEM).map(printable);
         self.restart_changes = info.get(RESTART_CHANGES).map(printable);
         let files = (0..).map_while(|index| info.get(&format!("set_aside_file{index}")));

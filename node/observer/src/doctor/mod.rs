@@ -110,6 +110,8 @@ const COMMON_RULES: &[Rule] = &[
     nodes::clients,
     sync::without_voters,
     access::certificates,
+    access::open_nodes,
+    access::unlisted_users,
     access::primary_passwords,
     access::users,
     access::libraries,

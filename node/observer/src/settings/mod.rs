@@ -8,6 +8,7 @@ pub(crate) mod policy;
 mod users;
 
 use core::fmt;
+use core::net::IpAddr;
 use std::collections::BTreeMap;
 
 use sha2::{Digest, Sha256};
@@ -163,6 +164,21 @@ impl Settings {
 
     pub(crate) fn options(&self) -> impl Iterator<Item = (&str, &Value)> {
         self.options.iter().map(|(name, value)| (&**name, value))
+    }
+
+    /// Returns whether the node is known to serve other machines without a password or a certificate.
+    pub(crate) fn is_open(&self) -> bool {
+        let default = self.users.as_ref().and_then(|users| users.get("default"));
+        let is_local = |address: &str| {
+            let address = address.trim_start_matches('-');
+            address == "localhost" || address.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+        };
+        let is_bound_locally = (self.get("bind")).is_some_and(|list| list.split(' ').all(is_local));
+        let needs_certificate = !self.is_set("port") && self.get("tls-auth-clients") == Some("yes");
+        default.is_some_and(|user| user.login.is_enabled && user.login.accepts_any_password)
+            && self.get("protected-mode") == Some("no")
+            && !is_bound_locally
+            && !needs_certificate
     }
 
     /// Returns whether `primary` would accept this node's `masteruser` and `masterauth`, or `None`

@@ -343,3 +343,13 @@ fn removed_founders_are_drift_until_the_nodes_files_lack_them() {
     }
     wait_long("no drift", || run().0 == Some(0));
 }
+
+#[test]
+fn doctor_names_a_user_that_the_nodes_files_lack() {
+    let nodes = founded(3, &["user listed on >secret +ping"]);
+    edit(&nodes[0], "ACL SETUSER former on >secret +ping");
+    wait_long("the finding", || {
+        let (_, output) = run_shoal_with(&["doctor", &nodes[0].address()], &[]);
+        output.contains("lacks these users: former\n")
+    });
+}

@@ -418,6 +418,37 @@ fn chart_standby_follows_the_archive_and_stays_promoted_when_all_pods_restart() 
     assert_eq!(cli(&nodes, "incr k"), "3");
 }
 
+#[test]
+#[ignore = "needs root, PyYAML and redis-cli"]
+fn manifest_forms_a_cluster_with_a_password_and_an_authenticated_bus() {
+    let manifest = include_str!("../../../packaging/kubernetes/shoal.yaml");
+    let manifest = manifest.replace("\nmetadata:\n", "\nmetadata:\n  namespace: shop\n");
+    let (mut release, network) = (Release::parse(&manifest), Namespaces::new(4));
+    let keys = [
+        ("password", "first"),
+        ("cluster-secret", "0123456789abcdef"),
+    ];
+    release.add_secret("shoal", &keys);
+    let mut pods = Vec::from_iter((0..3).map(|index| release.node(index, network.host(index))));
+    for (index, pod) in pods.iter_mut().enumerate() {
+        let names = [format!("shoal-{index}.shoal-nodes"), "shoal-nodes".into()];
+        pod.container.names.extend(names);
+    }
+    let template = &release.object("Job")["spec"]["template"];
+    let mut job = release.pod(template, "create", 0, network.host(3));
+    job.args.truncate(job.args.len() - 3);
+    job.args.insert(0, "entrypoint.sh".into());
+    publish(&pods, &[&job.container]);
+    pods.iter_mut().for_each(Pod::start);
+    expect_success(job.run());
+    pods.iter().for_each(Pod::wait_until_ready);
+    let option = redis_cli(&job.container, "-h shoal-nodes config get cluster-auth");
+    assert_eq!(option, "cluster-auth\nrequire");
+    job.container.environment.clear();
+    let anonymous = job.container.run(&words("redis-cli -h shoal-nodes ping"));
+    assert_contains!(anonymous.1, "NOAUTH");
+}
+
 /// The image's directory for recommended.conf, and its substitute in a [`Container`], whose /usr is
 /// that of the machine.
 const IMAGE_SHARE: &str = "/usr/share/shoal/";

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use shoal_acl::{User, Users};
+use shoal_acl::{NodeLogin, User, UserFlags, Users};
 use shoal_config::Config;
 use shoal_config::options::Id;
 
@@ -20,6 +20,8 @@ pub(crate) struct Overrides {
     config: Config,
     users: Users,
     names: Vec<String>,
+    /// The enabled users that the files lack, although they have other logins.
+    unlisted: Vec<String>,
     /// Whether a user or a password of the files has never been in force.
     has_ignored_login: bool,
 }
@@ -30,6 +32,7 @@ impl Overrides {
             config: config.clone(),
             users: users.clone(),
             names: Vec::new(),
+            unlisted: Vec::new(),
             has_ignored_login: false,
         }
     }
@@ -41,6 +44,7 @@ impl Overrides {
         self.has_ignored_login &= !logins.is_empty();
         (self.names).retain(|name| !name.starts_with("user ") && name != "requirepass");
         self.names.extend(logins);
+        self.unlisted = self.unlisted_users(shared);
     }
 
     /// Compares the files with the `shared` options of `config` and with `users`, and logs each new
@@ -73,6 +77,20 @@ impl Overrides {
             outbox.log(LogLevel::Warning, text);
         }
         self.names = names;
+        self.unlisted = self.unlisted_users(users);
+    }
+
+    /// Returns nothing if the files have no login, because the users are then kept elsewhere.
+    fn unlisted_users(&self, shared: &Users) -> Vec<String> {
+        let has_logins = (self.users.iter())
+            .any(|user| user.name() != b"default" || !user.passwords().is_empty());
+        let unlisted = shared.iter().filter(|user| {
+            has_logins
+                && self.users.get(user.name()).is_none()
+                && user.name() != NodeLogin::USER.as_bytes()
+                && !user.flags().contains(UserFlags::OFF)
+        });
+        (unlisted.map(|user| user.name().escape_ascii().to_string())).collect()
     }
 
     /// Returns the names of the lines that define users other than the `shared` ones.
@@ -101,14 +119,21 @@ impl Overrides {
     pub(crate) fn lines(&self) -> Lines {
         let mut lines = Lines::new();
         if !self.names.is_empty() {
-            let mut shown = Vec::from_iter(self.names.iter().take(SHOWN_MAX).cloned());
-            let omitted = self.names.len() - shown.len();
-            shown.extend((omitted > 0).then(|| format!("and {omitted} more")));
             lines.extend(lines! {
-                "settings_overridden": shown.join(", "),
+                "settings_overridden": list(&self.names),
                 "settings_ignored_login": u8::from(self.has_ignored_login),
             });
         }
+        if !self.unlisted.is_empty() {
+            lines.extend(lines! { "settings_unlisted_users": list(&self.unlisted) });
+        }
         lines
     }
+}
+
+fn list(names: &[String]) -> String {
+    let mut shown = Vec::from_iter(names.iter().take(SHOWN_MAX).cloned());
+    let omitted = names.len() - shown.len();
+    shown.extend((omitted > 0).then(|| format!("and {omitted} more")));
+    shown.join(", ")
 }

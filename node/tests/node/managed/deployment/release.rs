@@ -136,6 +136,7 @@ impl Release {
             );
             let value = match source["fieldRef"]["fieldPath"].as_str() {
                 Some("metadata.name") => name.into(),
+                Some("metadata.namespace") => NAMESPACE.into(),
                 Some("status.podIP") => container.host.ip(),
                 Some("spec.nodeName") => format!("machine-{machine}"),
                 Some("metadata.labels['topology.kubernetes.io/zone']") => {
@@ -155,7 +156,7 @@ impl Release {
             let name = text(&variable["name"]).into();
             container.environment.insert(name, value);
         }
-        for mount in main["volumeMounts"].as_array().unwrap() {
+        for mount in main["volumeMounts"].as_array().into_iter().flatten() {
             self.mount(template, mount, &container);
         }
         container.names = self.headless_names(&template["metadata"]["labels"]);
