@@ -3,17 +3,16 @@
 #   docker build -t shoal .
 #   export SHOAL_CLUSTER_SECRET=$(openssl rand -hex 32) SHOAL_PASSWORD=$(openssl rand -hex 16)
 #   export COMPOSE_FILE=node/packaging/container/compose.autopilot.yaml
-#   docker compose up -d                     six nodes: three shards with a replica each
-#   docker compose up -d --scale node=7      four more nodes, which become two more shards
+#   docker compose up -d                           six nodes: three shards with a replica each
+#   export COMPOSE_PROFILES=more
+#   docker compose up -d                           four more nodes, which become two more shards
 #   docker compose exec founder-1 shoal doctor
 #
-# Keep both variables, for example in a .env file, and use no quote or backslash in them. Clients in
-# containers on this network connect to shoal-nodes:6379 with the password. No port is published,
-# because scaled containers cannot have fixed ones.
+# Keep the variables, for example in a .env file, and use no quote or backslash in them. Clients in
+# containers on this network connect to shoal-nodes:6379 with the password. No port is published.
 #
-# Scaled containers have anonymous volumes, which `docker compose up` does not reuse after
-# `docker compose down`. Use `stop` and `start` instead, or the shards on those nodes lose their data.
-# Before you lower the scale, retire the last containers with CLUSTER AUTOPILOT DRAIN.
+# Each node is a service with a named volume, which survives `docker compose down`. For a further
+# node, copy a service and its volume. Before you remove one, retire it with `shoal drain`.
 name: shoal-autopilot
 
 x-node: &node
@@ -51,7 +50,13 @@ services:
   founder-1: {<<: *node, hostname: founder-1, volumes: ["founder-1:/data"]}
   founder-2: {<<: *node, hostname: founder-2, volumes: ["founder-2:/data"]}
   founder-3: {<<: *node, hostname: founder-3, volumes: ["founder-3:/data"]}
-  node: {<<: *node, deploy: {replicas: 3}}
+  node-1: {<<: *node, hostname: node-1, volumes: ["node-1:/data"]}
+  node-2: {<<: *node, hostname: node-2, volumes: ["node-2:/data"]}
+  node-3: {<<: *node, hostname: node-3, volumes: ["node-3:/data"]}
+  node-4: {<<: *node, hostname: node-4, volumes: ["node-4:/data"], profiles: [more]}
+  node-5: {<<: *node, hostname: node-5, volumes: ["node-5:/data"], profiles: [more]}
+  node-6: {<<: *node, hostname: node-6, volumes: ["node-6:/data"], profiles: [more]}
+  node-7: {<<: *node, hostname: node-7, volumes: ["node-7:/data"], profiles: [more]}
 
 networks:
   shoal:
@@ -59,3 +64,10 @@ volumes:
   founder-1:
   founder-2:
   founder-3:
+  node-1:
+  node-2:
+  node-3:
+  node-4:
+  node-5:
+  node-6:
+  node-7:

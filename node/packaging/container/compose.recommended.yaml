@@ -14,13 +14,12 @@
 #
 # Further nodes are spares until you ask for more shards:
 #
-#   docker compose up -d --scale node=3
+#   export COMPOSE_PROFILES=more    # keep this variable too
+#   docker compose up -d
 #   echo cluster-autopilot-shards 3 | docker compose exec -T founder-1 shoal apply - 6379 --partial --yes
 #
-# Repeat --scale in every later `docker compose up`, which otherwise removes those containers. They
-# have anonymous volumes, which are not reused after `docker compose down`. Use `stop` and `start`
-# instead, or the shards on those nodes lose their data. Before you lower the scale, retire the last
-# containers with `shoal drain`.
+# Each node is a service with a named volume, which survives `docker compose down`. For a further
+# node, copy a service and its volume. Before you remove one, retire it with `shoal drain`.
 name: shoal-recommended
 
 x-node: &node
@@ -54,7 +53,9 @@ services:
   founder-1: {<<: *node, hostname: founder-1, ports: ["127.0.0.1:6380:6380"], volumes: ["founder-1:/data"]}
   founder-2: {<<: *node, hostname: founder-2, ports: ["127.0.0.1:6381:6380"], volumes: ["founder-2:/data"]}
   founder-3: {<<: *node, hostname: founder-3, ports: ["127.0.0.1:6382:6380"], volumes: ["founder-3:/data"]}
-  node: {<<: *node, deploy: {replicas: 0}}
+  node-1: {<<: *node, hostname: node-1, volumes: ["node-1:/data"], profiles: [more]}
+  node-2: {<<: *node, hostname: node-2, volumes: ["node-2:/data"], profiles: [more]}
+  node-3: {<<: *node, hostname: node-3, volumes: ["node-3:/data"], profiles: [more]}
 
 networks:
   shoal:
@@ -62,3 +63,6 @@ volumes:
   founder-1:
   founder-2:
   founder-3:
+  node-1:
+  node-2:
+  node-3:

@@ -455,9 +455,8 @@ const IMAGE_SHARE: &str = "/usr/share/shoal/";
 const TEST_SHARE: &str = "/opt/share/";
 
 /// Returns a container of a service in the Compose file.
-fn compose_container(service: &Value, name: &str, number: usize, host: Host) -> Container {
-    let id = format!("c0ffee{number:06}");
-    let hostname = service["hostname"].as_str().unwrap_or(&id);
+fn compose_container(service: &Value, name: &str, host: Host) -> Container {
+    let hostname = text(&service["hostname"]);
     let mut container = Container::new(host, hostname);
     container.add_volume("/data");
     let recommended = include_str!("../../../packaging/recommended.conf");
@@ -493,18 +492,17 @@ impl Project {
         }
     }
 
-    /// Starts the missing containers, like `docker compose up --wait`.
-    fn up(&mut self, scale: Option<u64>) {
+    /// Starts the missing containers, like `docker compose up --wait`. `more` is the number of services
+    /// to start of those that have a profile.
+    fn up(&mut self, more: usize) {
         let services = &self.file["services"];
         let nodes = &mut self.nodes;
-        for (name, service) in services.as_object().unwrap() {
-            let count = service["deploy"]["replicas"].as_u64();
-            let count = count.map_or(1, |count| scale.unwrap_or(count));
-            while (nodes.iter().filter(|it| it.0 == *name).count() as u64) < count {
-                let number = nodes.len();
-                let container = compose_container(service, name, number, self.network.host(number));
-                nodes.push((name.clone(), container));
-            }
+        let (optional, required): (Vec<_>, Vec<_>) = (services.as_object().unwrap().iter())
+            .partition(|(_, service)| service["profiles"].is_array());
+        let wanted = required.iter().chain(&optional[..more]);
+        for (number, (name, service)) in wanted.enumerate().skip(nodes.len()) {
+            let container = compose_container(service, name, self.network.host(number));
+            nodes.push(((*name).clone(), container));
         }
         publish_names(nodes.iter().map(|it| &it.1).chain([&self.client]));
         for (name, container) in nodes.iter_mut().filter(|it| it.1.process.is_none()) {
@@ -527,12 +525,27 @@ impl Project {
 }
 
 #[test]
+#[ignore = "needs PyYAML"]
+fn compose_files_give_each_node_a_named_volume_of_its_own() {
+    for file in [
+        include_str!("../../../packaging/container/compose.autopilot.yaml"),
+        include_str!("../../../packaging/container/compose.recommended.yaml"),
+    ] {
+        let file = parse_yaml(file).remove(0);
+        for (name, service) in file["services"].as_object().unwrap() {
+            assert_eq!(service["volumes"], json!([format!("{name}:/data")]));
+            assert!(file["volumes"].get(name).is_some(), "{name}");
+        }
+    }
+}
+
+#[test]
 #[ignore = "needs root, PyYAML and redis-cli"]
-fn compose_file_forms_a_cluster_that_takes_in_scaled_containers() {
+fn compose_file_forms_a_cluster_that_takes_in_further_containers() {
     let mut project = Project::new(include_str!(
         "../../../packaging/container/compose.autopilot.yaml"
     ));
-    project.up(None);
+    project.up(0);
     assert_contains!(project.cli("cluster info"), "cluster_size:3");
     for key in KEYS {
         assert_eq!(project.cli(&format!("set {key} 1")), "OK");
@@ -541,7 +554,7 @@ fn compose_file_forms_a_cluster_that_takes_in_scaled_containers() {
     wait_long("all nodes to confirm the option", || {
         project.cli("cluster config-set cluster-autopilot-grace 2") == "OK"
     });
-    project.up(Some(4));
+    project.up(1);
     wait_for("the new replica", || {
         project.cli("cluster nodes").matches("slave").count() == 4
     });
@@ -549,18 +562,18 @@ fn compose_file_forms_a_cluster_that_takes_in_scaled_containers() {
 
 #[test]
 #[ignore = "needs root, PyYAML and redis-cli"]
-fn compose_file_forms_the_recommended_setup_and_shards_it_over_scaled_containers() {
+fn compose_file_forms_the_recommended_setup_and_shards_it_over_further_containers() {
     let copy = format!("node/packaging/recommended.conf {IMAGE_SHARE}\n");
     assert_contains!(include_str!("../../../../Dockerfile"), &copy);
     let mut project = Project::new(include_str!(
         "../../../packaging/container/compose.recommended.yaml"
     ));
-    project.up(None);
+    project.up(0);
     assert_contains!(project.cli("cluster info"), "cluster_known_nodes:3");
     assert_eq!(project.cli("-p 6380 mset a 1 b 2"), "OK");
     assert_eq!(project.cli("-p 6380 -n 15 msetnx a 1 b 2"), "1");
 
-    project.up(Some(3));
+    project.up(3);
     // The autopilot would otherwise wait a minute before it adds a shard.
     let edit = "cluster-autopilot-grace 2\ncluster-autopilot-shards 3\n";
     let founder = &project.nodes[0].1;
