@@ -72,6 +72,12 @@ pub(crate) struct Options {
     /// The memory limit of each container after that restart, or 0 for none.
     #[arg(long, value_name = "BYTES", requires = "before_restart")]
     memory_limit: Option<u64>,
+    /// That restart begins with the highest number of the series in --drain, and waits for each node.
+    #[arg(long, requires_all = ["before_restart", "drain"])]
+    highest_first: bool,
+    /// Accept that the restart costs the quorum or stops a shard's last copy, as a repair may have to.
+    #[arg(long, requires = "before_restart")]
+    allow_outage: bool,
     #[command(flatten)]
     console: ConsoleOptions,
     #[command(flatten)]
@@ -232,6 +238,8 @@ fn target_of(options: &Options, file: ConfigFile) -> Target {
     target.is_before_restart = options.before_restart;
     target.nodes = options.node_count.map(Into::into);
     target.memory_limit = options.memory_limit;
+    target.restarts_highest_first = options.highest_first;
+    target.allows_outage = options.allow_outage;
     target
 }
 

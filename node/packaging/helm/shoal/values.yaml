@@ -142,6 +142,9 @@ hook:
   image: ""
   # The time without progress after which a shrink fails.
   patienceSeconds: 90
+  # Whether an upgrade may cost the quorum or stop a shard's last copy. Set this only for a repair,
+  # or for a cluster without replicas.
+  allowOutage: false
   resources:
     requests: {cpu: 50m, memory: 64Mi}
     limits: {memory: 256Mi}

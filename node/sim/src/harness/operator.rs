@@ -98,6 +98,8 @@ impl Operator {
         let mut target = target_of(&self.policy.options('\n'));
         // The checks of the databases' layout would not expect a conversion.
         target.is_before_restart = cluster.setup.has_unsharded() || draw.one_in(2);
+        // No restart follows, and the operation is meant to run while nodes are down.
+        target.allows_outage = true;
         let tool = Tool::applying(member, target, cluster.setup.node_timeout() * 6);
         self.tool = Some(tool.killed_after(draw.pick(&[1, 2, usize::MAX])));
     }

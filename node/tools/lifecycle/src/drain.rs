@@ -38,12 +38,20 @@ pub enum Members {
 impl Members {
     /// Returns whether `node` is in the series of [`Self::Numbered`], and if so, whether it leaves.
     pub(crate) fn selects_by_number(&self, node: &Node) -> Option<bool> {
-        let Self::Numbered { prefix, first } = self else {
+        let Self::Numbered { first, .. } = self else {
+            return None;
+        };
+        Some(self.number_of(node)? >= *first)
+    }
+
+    /// Returns the number of `node` in the series of [`Self::Numbered`].
+    pub(crate) fn number_of(&self, node: &Node) -> Option<u32> {
+        let Self::Numbered { prefix, .. } = self else {
             return None;
         };
         let label = label_of(node).to_ascii_lowercase();
         let number = label.strip_prefix(&prefix.to_ascii_lowercase())?;
-        Some(number.parse::<u32>().ok()? >= *first)
+        number.parse().ok()
     }
 }
 

@@ -6,8 +6,6 @@
 set -euo pipefail
 : "${NAME:?}" "${DOMAIN:?}" "${PATIENCE:?}" "${SELECTOR:?}"
 read -ra tls <<<"${TLS:-}"
-# The first three pods are never drained.
-members=$NAME-0.$DOMAIN:6379,$NAME-1.$DOMAIN:6379,$NAME-2.$DOMAIN:6379
 
 fail() {
     echo "$*" >&2
@@ -52,11 +50,14 @@ hide_rules() {
 # Operators may create users and set options by command, so only those of the installed release are
 # removed.
 apply() {
+    local count members
+    count=$(value installed nodes)
+    members=$(seq -s , -f "$NAME-%g.$DOMAIN:6379" 0 $((${count:-3} - 1)))
     configuration |
         SHOAL_CLUSTER_SECRET=${RUNNING_SECRET:-} shoal apply - "$members" \
             --yes --timeout "$PATIENCE" "${tls[@]}" --before-restart --previous /installed/shoal.conf \
             --nodes "$(value wanted nodes)" --drain "$NAME-$(value wanted nodes).." \
-            --memory-limit "$(value wanted memory-limit)"
+            --memory-limit "$(value wanted memory-limit)" --highest-first "$@"
 }
 
 # Prints the changes that are unsafe or have no effect without `shoal apply`.
@@ -109,7 +110,8 @@ fi
 
 if [ "${1:-}" = adopt ]; then
     has_apply || exit 0
-    until apply; do
+    # No restart follows.
+    until apply --allow-outage; do
         [ $SECONDS -lt "$PATIENCE" ] || fail "The volumes may still have earlier settings and an earlier password." \
             "Once the pods are ready, run helm upgrade with the same values"
         sleep 3
@@ -128,7 +130,7 @@ if ! has_apply; then
 fi
 
 status=0
-apply || status=$?
+apply ${ALLOW_OUTAGE:+--allow-outage} || status=$?
 # Status 3 means that the configuration is valid, and that the cluster is down.
 [ $status = 3 ] || exit $status
 if [[ $(changes) = *'other certificates'* ]]; then

@@ -75,6 +75,9 @@ spec:
             {{- include "shoal.addressVariables" . | nindent 12 }}
             - {name: SELECTOR, value: {{ include "shoal.kubectlSelector" . | quote }}}
             - {name: PATIENCE, value: {{ int ($hook.patienceSeconds | default 90) | quote }}}
+            {{- if $hook.allowOutage }}
+            - {name: ALLOW_OUTAGE, value: "yes"}
+            {{- end }}
             {{- range list
               (list "SHOAL_CLUSTER_SECRET" $wanted "cluster-secret")
               (list "SHOAL_OTHER_CLUSTER_SECRET" $wanted "previous-cluster-secret")

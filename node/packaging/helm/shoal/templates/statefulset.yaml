@@ -93,7 +93,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           # A node is ready once it has a role and, as a replica, is synchronized. A rolling update
-          # can then safely stop the next pod.
+          # then stops the next pod, even if a pod with a lower number is down. The hook checks those.
           readinessProbe:
             {{- if $http }}
             httpGet: {path: /ready, port: metrics}

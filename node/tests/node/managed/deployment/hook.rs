@@ -138,3 +138,21 @@ fn hook_applies_the_values_to_a_running_cluster() {
     let options = expect_success(node.run(&start));
     assert!(options.contains("requirepass") && !options.contains("cluster-start-unsharded"));
 }
+
+#[test]
+#[ignore = "needs root, helm and PyYAML"]
+fn hook_refuses_a_rolling_update_while_the_first_pod_is_down() {
+    let (installed, network) = (render("nodes=3"), Namespaces::new(4));
+    let mut pods = Vec::from_iter((0..3).map(|index| installed.node(index, network.host(index))));
+    publish(&pods, &[]);
+    pods.iter_mut().for_each(Pod::start);
+    pods.iter().for_each(Pod::wait_until_ready);
+    pods[0].container.process = None;
+    let upgrade = |values: &str| {
+        let hook = render(values).hook(Some(&installed), network.host(3));
+        publish(&pods, &[&hook.container]);
+        hook.run()
+    };
+    expect_failure(upgrade("image.tag=new"), "would cost the quorum");
+    expect_success(upgrade("image.tag=new,hook.allowOutage=true"));
+}

@@ -13,6 +13,7 @@ mod limits;
 mod omitted;
 mod options;
 mod own_files;
+mod restart;
 mod running;
 mod secret;
 mod unverified;
@@ -24,12 +25,12 @@ use std::collections::BTreeSet;
 use shoal_config::options::Id;
 use shoal_slots::{Address, Instant, Rejection};
 
-use crate::cluster::{Cluster, State};
+use crate::cluster::{Cluster, Node, State};
 use crate::contacts::Contacts;
 use crate::drain::{Leaving, Members};
 use crate::error::{Error, refuse};
 use crate::goal::Config;
-use crate::io::{Counters, Effect, Io};
+use crate::io::{Counters, Effect, Io, Wait};
 use crate::step::Plan;
 use crate::survey::Surveyor;
 use crate::{planner, usage};
@@ -49,7 +50,7 @@ const NO_MAJORITY: &str = "The reachable members have no majority of the voters,
 #[non_exhaustive]
 pub struct Target {
     /// The options and users. Those that it does not mention are left alone, unless it is
-    /// [complete](ConfigFile::into_complete).
+    /// [complete](ConfigFile::parse).
     pub file: ConfigFile,
     /// The members to drain.
     pub drain: Vec<Members>,
@@ -65,6 +66,11 @@ pub struct Target {
     pub nodes: Option<usize>,
     /// The limit of each node's container after that restart, in bytes.
     pub memory_limit: Option<u64>,
+    /// Whether that restart begins with the highest number of a series in `drain`, and waits for each
+    /// node to be ready, even one that was down. A StatefulSet does so.
+    pub restarts_highest_first: bool,
+    /// Whether that restart may cost the quorum, or stop the last copy of a shard.
+    pub allows_outage: bool,
 }
 
 impl Target {
@@ -79,6 +85,8 @@ impl Target {
             is_before_restart: false,
             nodes: None,
             memory_limit: None,
+            restarts_highest_first: false,
+            allows_outage: false,
         }
     }
 }
@@ -114,6 +122,7 @@ pub(crate) async fn run(
         failed_at: None,
     };
     let (edits, plan) = run.compare(&cluster).await?;
+    restart::check(&cluster, &target, &run.leaving)?;
     io.perform(Effect::Confirm(plan.clone())).await;
     let omissions = edits.iter().filter_map(|edit| edit.omission(&target.file));
     run.confirmed_omissions = omissions.collect();
@@ -194,11 +203,28 @@ impl Run<'_> {
     }
 
     /// Ends an operation that has made changes. A member may have failed since the plan was confirmed.
-    async fn finish(&self, plan: &Plan) -> Result<(), Error> {
+    async fn finish(&mut self, plan: &Plan) -> Result<(), Error> {
+        self.await_safe_restart().await?;
         if let Some(text) = plan.absence() {
             self.contacts.io.perform(Effect::Notice(text)).await;
         }
         conclude(plan)
+    }
+
+    /// Waits for the replicas that this operation has moved, which have no copy until they are in sync.
+    async fn await_safe_restart(&mut self) -> Result<(), Error> {
+        let (target, leaving) = (self.target, Leaving::default());
+        if !target.is_before_restart || target.allows_outage {
+            return Ok(());
+        }
+        let mut wait = Wait::new(self.contacts.io, self.config.timeout);
+        loop {
+            let cluster = self.contacts.survey().await?;
+            match restart::obstacle(&cluster, target, &leaving) {
+                Some(text) if cluster.members().all(Node::is_up) => wait.pause(text).await?,
+                _ => return restart::check(&cluster, target, &leaving),
+            }
+        }
     }
 
     async fn compare_again(&mut self) -> Result<(Vec<Edit>, Plan), Error> {

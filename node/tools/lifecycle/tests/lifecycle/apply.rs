@@ -757,3 +757,38 @@ fn errors_with_ever_new_texts_end_at_the_timeout() {
             .contains("TRYAGAIN")
     );
 }
+
+#[test]
+fn restart_that_would_cost_the_quorum_is_refused() {
+    for (down, is_restarted_first) in [(B, false), (C, true)] {
+        let mut harness = cluster(&THREE, "");
+        harness.reach(&Goal::Promote(member(A)));
+        harness.kill(down);
+        let mut wanted = before_restart("user app on");
+        wanted.drain = pods_from(3);
+        harness.assert_not_applied(&wanted, "would cost the quorum");
+        harness.advance(Duration::from_secs(8));
+        harness.assert_not_applied(&wanted, "would cost the quorum");
+        wanted.restarts_highest_first = true;
+        if !is_restarted_first {
+            harness.assert_not_applied(&wanted, "would cost the quorum");
+            wanted.allows_outage = true;
+        }
+        assert_eq!(harness.apply(&wanted).kinds(), "set-user");
+    }
+}
+
+#[test]
+fn restart_that_would_stop_a_last_copy_is_refused() {
+    let mut harness = cluster(&SIX, "cluster-autopilot-shards 3\n");
+    harness.apply(&target("cluster-autopilot no"));
+    harness.apply(&before_restart(""));
+    let voters = harness.command(A, "CLUSTER VOTERS");
+    let has_no_vote =
+        |host: &HostId| !voters.contains(harness.world.id_of(*host).unwrap().as_str());
+    let down = SIX[1..].iter().copied().find(has_no_vote).unwrap();
+    harness.kill(down);
+    harness.assert_not_applied(&before_restart(""), "the last copy");
+    harness.advance(Duration::from_secs(8));
+    harness.assert_not_applied(&before_restart(""), "the last copy");
+}
