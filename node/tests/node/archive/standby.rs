@@ -238,7 +238,11 @@ fn former_source_becomes_a_standby_only_when_empty_and_is_promoted_without_the_s
     dataset::change(&mut current.client(), "later");
     follower.catch_up();
     let lost = Archive::in_directory();
-    expect_success(lost.restore(&former.address(), &["--promote", "--force"]));
+    let args = ["restore", &lost.location, &former.address()];
+    expect_unverified(
+        lost.command(&args, &["--promote", "--force"]),
+        "not compared",
+    );
     let [restored, expected] = [former, current].map(|it| dataset::contents(&mut it.client()));
     assert_eq!(restored, expected);
 }
