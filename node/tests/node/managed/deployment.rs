@@ -416,6 +416,15 @@ fn chart_standby_follows_the_archive_and_stays_promoted_when_all_pods_restart() 
     }
     expect_log(&follower, "standby.enabled=false");
     assert_eq!(cli(&nodes, "incr k"), "3");
+
+    // A new installation on these volumes would copy nothing.
+    let mut process = follower.container.process.take().unwrap();
+    process.signal("TERM");
+    assert!(process.wait_for_exit().success());
+    expect_success(follower.container.run(&words("rm /scratch/followed")));
+    follower.start();
+    expect_log(&follower, "is no standby");
+    expect_failure(follower.container.run(&probe), "9121");
 }
 
 #[test]
