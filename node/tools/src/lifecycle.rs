@@ -32,6 +32,10 @@ struct Common {
     /// or databases.
     #[arg(long)]
     allow_differences: bool,
+    /// Move slots key by key if a node refuses the planned atomic migration. A crash can then lose
+    /// keys.
+    #[arg(long)]
+    allow_key_by_key: bool,
     #[command(flatten)]
     membership: Membership,
     #[command(flatten)]
@@ -63,6 +67,7 @@ impl Conversion {
             timeout: self.timeout,
             allow_eviction: false,
             allow_differences: false,
+            allow_key_by_key: false,
             membership: Membership::default(),
             console: self.console,
             login: self.login,
@@ -434,6 +439,7 @@ fn reach(
         config.transfer_timeout = 10 * config.timeout;
         config.allow_eviction = common.allow_eviction;
         config.allow_differences = common.allow_differences;
+        config.allow_key_by_key = common.allow_key_by_key;
         config.require_member = common.membership.is_required();
         config.migrate_auth = access.auth_args();
         // A dry run must not interrupt the autopilot.

@@ -263,6 +263,9 @@ pub struct Config {
     /// warning, instead of failing with [`Error::Unfit`](crate::Error::Unfit). The default is
     /// `false`.
     pub allow_differences: bool,
+    /// Whether slots may move key by key although the confirmed plan moves them atomically, as when a
+    /// node turns out to lack atomic migration. The default is `false`.
+    pub allow_key_by_key: bool,
     /// Whether the drain, removal or replacement of a node that is not a member fails, instead of
     /// counting as done. The default is `true`.
     pub require_member: bool,
@@ -286,6 +289,7 @@ impl Default for Config {
             migrate_auth: Vec::new(),
             allow_eviction: false,
             allow_differences: false,
+            allow_key_by_key: false,
             require_member: true,
             lock: None,
         }
@@ -300,6 +304,7 @@ impl fmt::Debug for Config {
             .field("transfer_timeout", &self.transfer_timeout)
             .field("allow_eviction", &self.allow_eviction)
             .field("allow_differences", &self.allow_differences)
+            .field("allow_key_by_key", &self.allow_key_by_key)
             .field("require_member", &self.require_member)
             .field("lock", &self.lock)
             .finish_non_exhaustive()

@@ -93,6 +93,8 @@ struct Run<'a> {
     expects_eviction: bool,
     /// Whether the confirmed plan assigns slots without their keys.
     expects_empty_slots: bool,
+    /// Whether the confirmed plan begins a migration key by key.
+    expects_key_by_key: bool,
 }
 
 impl<'a> Run<'a> {
@@ -105,6 +107,7 @@ impl<'a> Run<'a> {
             lock: Lock::new(io, goal, config),
             expects_eviction: false,
             expects_empty_slots: false,
+            expects_key_by_key: false,
         }
     }
 
@@ -148,6 +151,8 @@ impl<'a> Run<'a> {
                     plan.warnings.splice(..0, counted);
                     self.expects_eviction = plan.expects_eviction;
                     self.expects_empty_slots = plan.steps.iter().any(drops_keys);
+                    self.expects_key_by_key =
+                        (plan.steps.iter()).any(|step| begins_key_by_key(&cluster, step));
                     if confirms {
                         self.io.perform(Effect::Confirm(plan)).await;
                     }
@@ -216,6 +221,14 @@ impl<'a> Run<'a> {
                 refuse!(
                     "The shard has lost its last running node since the plan was made. Restart one \
                      of its nodes, or run the command again to serve its slots without their keys"
+                );
+            }
+            if steps.iter().any(|step| begins_key_by_key(&cluster, step))
+                && !(self.expects_key_by_key || config.allow_key_by_key)
+            {
+                refuse!(
+                    "The slots can no longer move atomically, as the plan says. Run the command \
+                     again for a new plan"
                 );
             }
             let is_repeated = begun.last().is_some_and(|it| is_same(it, &steps));
@@ -309,7 +322,7 @@ impl<'a> Run<'a> {
             cluster,
             listed,
             expects_eviction: self.expects_eviction,
-            allows_key_by_key: true,
+            allows_key_by_key: self.config.allow_key_by_key,
         };
         let result = executor.execute_all(steps).await;
         for step in steps {
@@ -370,6 +383,21 @@ const fn is_refused_temporarily(step: &Step) -> bool {
         step,
         Step::Migrate { .. } | Step::Shard(_) | Step::Unshard(_) | Step::ReplaceVoters(_)
     )
+}
+
+/// Returns `true` if `step` moves slots key by key, unless it only completes an open slot.
+fn begins_key_by_key(cluster: &Cluster, step: &Step) -> bool {
+    let Step::Migrate {
+        slots,
+        source,
+        is_atomic: false,
+        ..
+    } = step
+    else {
+        return false;
+    };
+    let is_open = |slot| (cluster.node(source.id)).is_some_and(|node| node.status.is_open(slot));
+    !slots.iter().all(is_open)
 }
 
 const fn drops_keys(step: &Step) -> bool {

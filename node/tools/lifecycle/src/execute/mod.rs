@@ -226,7 +226,14 @@ impl Executor<'_> {
     ) -> Result<(), Error> {
         if is_atomic {
             match self.migrate_atomically(slots, source, target).await {
-                Err(error) if self.allows_key_by_key && atomic::is_unsupported(&error) => {}
+                Err(error) if atomic::is_unsupported(&error) => {
+                    if !self.allows_key_by_key {
+                        refuse!(
+                            "The slots cannot move atomically ({error}). Upgrade that node, or add \
+                             --allow-key-by-key, with which a crash can lose keys"
+                        );
+                    }
+                }
                 result => return result,
             }
         }

@@ -92,3 +92,30 @@ fn forced_replacement_drops_no_keys_that_its_plan_has_kept() {
     let owner = harness.world.owner_of(b"c");
     assert_ne!(owner, Some(X));
 }
+
+#[test]
+fn slots_do_not_move_key_by_key_against_the_plan() {
+    let mut harness = Harness::new(1);
+    let goal = Goal::MoveSlots {
+        slots: Box::new("0-9".parse().unwrap()),
+        to: member(B),
+    };
+    let layout = harness.layout();
+    harness.intercept = Some(Box::new(|_, request| {
+        let is_atomic = String::from_utf8_lossy(request.bytes()).contains("MIGRATESLOTS");
+        is_atomic.then(|| {
+            Ok(vec![shoal_lifecycle::Frame::error(
+                "ERR unknown subcommand",
+            )])
+        })
+    }));
+    assert!(harness.fail(&goal).0.contains("cannot move atomically"));
+    harness.assert_layout(&layout);
+    harness.config.allow_key_by_key = true;
+    harness.reach(&goal);
+    assert_ne!(harness.layout(), layout);
+
+    let mut harness = Harness::new(1);
+    harness.before_confirmation = Some(Harness::disable_atomic_migration);
+    harness.assert_refused(&goal, "can no longer move atomically");
+}
