@@ -2,7 +2,7 @@
 # The hook. It passes the new configuration to `shoal apply` before Helm changes any object, and a
 # failure ends the installation, upgrade or rollback. /installed has the release's current
 # ConfigMap, and /wanted the new one. With the argument adopt, it runs after an installation on
-# volumes that may hold a cluster.
+# volumes that may hold a cluster, and with rollback, before a rollback.
 set -euo pipefail
 : "${NAME:?}" "${DOMAIN:?}" "${PATIENCE:?}" "${SELECTOR:?}"
 read -ra tls <<<"${TLS:-}"
@@ -60,6 +60,11 @@ apply() {
             --memory-limit "$(value wanted memory-limit)" --highest-first "$@"
 }
 
+has_other_credentials() {
+    differs secret || [ "${INSTALLED_SECRET:-} ${INSTALLED_PASSWORD:-} ${INSTALLED_PREVIOUS_PASS:-}" != \
+        "$SHOAL_CLUSTER_SECRET $CLIENT_PASSWORD ${SHOAL_PREVIOUS_PASS:-}" ]
+}
+
 # Prints the changes that are unsafe or have no effect without `shoal apply`.
 changes() {
     local name
@@ -77,10 +82,7 @@ changes() {
     if [ -n "$(value installed certificates)" ] && differs certificates && has_pods; then
         echo "other certificates, whose CA the nodes must trust"
     fi
-    if differs secret || [ "${INSTALLED_SECRET:-} ${INSTALLED_PASSWORD:-} ${INSTALLED_PREVIOUS_PASS:-}" != \
-        "$SHOAL_CLUSTER_SECRET $CLIENT_PASSWORD ${SHOAL_PREVIOUS_PASS:-}" ]; then
-        echo "other credentials"
-    fi
+    ! has_other_credentials || echo "other credentials"
 }
 
 refuse_changes() {
@@ -119,6 +121,11 @@ if [ "${1:-}" = adopt ]; then
     exit
 fi
 
+# Helm restores the earlier Secret and values as they were, so only a refusal keeps the current ones.
+if [ "${1:-}" = rollback ] && { has_other_credentials || [ -n "$(only_in wanted installed 'user\s')" ]; }; then
+    fail "That revision has other passwords, users or secrets, which may have been revoked since." \
+        "Use helm upgrade with its other values instead. 'helm get values --revision' prints them"
+fi
 if differs tls-cluster && has_pods; then
     fail "Nodes with and without TLS cannot reach each other, so all pods must restart together." \
         "WITHOUT VOLUMES (persistence.enabled), THAT DELETES ALL DATA. If the pods have volumes," \

@@ -25,7 +25,7 @@ annotations:
 {{- end }}
 {{- end }}
 {{- end }}
-{{- $jobs := dict "change" (print (ternary "pre-install," "" (dig "beforeInstall" true $hook)) "pre-upgrade,pre-rollback") }}
+{{- $jobs := dict "change" (print (ternary "pre-install," "" (dig "beforeInstall" true $hook)) "pre-upgrade") "rollback" "pre-rollback" }}
 {{- /* Volumes that have outlived their release hold its password. An upgrade can complete a failed installation. */}}
 {{- if and .Values.persistence.enabled (not $set) }}
 {{- if lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" $name) }}

@@ -156,3 +156,30 @@ fn hook_refuses_a_rolling_update_while_the_first_pod_is_down() {
     expect_failure(upgrade("image.tag=new"), "would cost the quorum");
     expect_success(upgrade("image.tag=new,hook.allowOutage=true"));
 }
+
+#[test]
+#[ignore = "needs root, helm, PyYAML and redis-cli"]
+fn rollback_brings_back_no_revoked_credential() {
+    let (installed, network) = (render("maxmemory=100mb"), Namespaces::new(4));
+    let mut pods = Vec::from_iter((0..3).map(|index| installed.node(index, network.host(index))));
+    publish(&pods, &[]);
+    pods.iter_mut().for_each(Pod::start);
+    pods.iter().for_each(Pod::wait_until_ready);
+    let roll_back = |values: &str| {
+        let hook = render(values).hook_for("pre-rollback", Some(&installed), network.host(3));
+        publish(&pods, &[&hook.container]);
+        hook.run()
+    };
+    for values in [
+        "auth.password=revoked",
+        "auth.previousPassword=revoked",
+        "auth.clusterSecret=revoked-0123456789",
+        "config=user revoked on nopass",
+    ] {
+        expect_failure(roll_back(values), "may have been revoked");
+    }
+    expect_success(roll_back("maxmemory=200mb"));
+    let login = |password| redis_cli(&pods[0].container, &format!("auth {password}"));
+    assert_contains!(login("revoked"), "WRONGPASS");
+    assert_eq!(login("first"), "OK");
+}

@@ -91,7 +91,12 @@ impl Release {
 
     /// Returns the pod of the hook, as Helm runs it before it installs this release, or before it
     /// replaces `installed` with it.
-    pub(super) fn hook(mut self, installed: Option<&Self>, host: Host) -> Pod {
+    pub(super) fn hook(self, installed: Option<&Self>, host: Host) -> Pod {
+        self.hook_for("pre-upgrade", installed, host)
+    }
+
+    /// Like [`Self::hook`], for the Job of any `event`.
+    pub(super) fn hook_for(mut self, event: &str, installed: Option<&Self>, host: Host) -> Pod {
         let is_hook = |it: &Value| it["metadata"]["annotations"]["helm.sh/hook"].is_string();
         self.objects.retain(is_hook);
         self.secrets.remove("orders-shoal");
@@ -102,7 +107,12 @@ impl Release {
                 self.secrets.entry(name.clone()).or_insert(keys.clone());
             }
         }
-        self.pod(self.hook_template(), "hook", 0, host)
+        let has_event = |job: &&Value| {
+            job["kind"] == "Job"
+                && text(&job["metadata"]["annotations"]["helm.sh/hook"]).contains(event)
+        };
+        let job = self.objects.iter().find(has_event).unwrap();
+        self.pod(&job["spec"]["template"], "hook", 0, host)
     }
 
     pub(super) fn node_template(&self) -> &Value {

@@ -176,7 +176,7 @@ fn chart_passes_common_overrides_to_all_pods() {
         let nested = it.pointer("/spec/jobTemplate/spec/template");
         nested.or(it.pointer("/spec/template"))
     }));
-    assert_eq!(pods.len(), 6);
+    assert_eq!(pods.len(), 7);
     for pod in pods {
         let is_node = pod == release.node_template();
         let (metadata, context) = (&pod["metadata"], &pod["spec"]["securityContext"]);
