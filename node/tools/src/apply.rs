@@ -15,7 +15,7 @@ use shoal_lifecycle::{
 };
 use shoal_platform::error_text;
 
-use crate::console::{Console, ConsoleOptions};
+use crate::console::{Console, ConsoleOptions, Verification};
 use crate::drain::{Membership, parse_members, single_names};
 use crate::extensions::extensions;
 use crate::plan::{execute, make_plan, steps_of};
@@ -81,6 +81,8 @@ pub(crate) struct Options {
     #[command(flatten)]
     console: ConsoleOptions,
     #[command(flatten)]
+    verification: Verification,
+    #[command(flatten)]
     login: Login,
 }
 
@@ -92,7 +94,8 @@ impl Options {
 
 pub(crate) fn main() -> ExitCode {
     let (options, code): (Options, _) = (options(), Cell::new(None));
-    let usual = (options.console).run(async |console| run(&options, console, &code).await);
+    let usual = (options.console.verifying(options.verification))
+        .run(async |console| run(&options, console, &code).await);
     code.get().map_or(usual, ExitCode::from)
 }
 
@@ -109,6 +112,7 @@ async fn run(
             options.file.display()
         ));
     };
+    (file.unverified_logins().iter()).for_each(|reason| console.unverified(reason));
     let mut target = target_of(options, file);
     let own = ["cluster-auth-secret", "cluster-auth-other-secret"].map(|it| target.file.value(it));
     let secrets = target.secrets.iter().chain(own.iter().flatten());

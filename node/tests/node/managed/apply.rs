@@ -183,6 +183,8 @@ fn verdict_covers_only_what_was_compared() {
     assert_eq!(intern.try_text(&["PING"]), None);
     expect(run("", "--dry-run --complete"), 0, matches);
 
+    let unreadable = run("aclfile absent.acl", "--yes --partial");
+    expect(unreadable, 5, "Not verified: The users of absent.acl");
     for lines in ["rename-command FLUSHDB hidden", "hz 17\ndir /other"] {
         let (code, output) = run(lines, "--yes --partial");
         assert!(!output.contains("matches the file"), "{output}");

@@ -113,7 +113,7 @@ fi
 if [ "${1:-}" = adopt ]; then
     has_apply || exit 0
     # No restart follows.
-    until apply --allow-outage; do
+    until apply --allow-outage || [ $? = 5 ]; do
         [ $SECONDS -lt "$PATIENCE" ] || fail "The volumes may still have earlier settings and an earlier password." \
             "Once the pods are ready, run helm upgrade with the same values"
         sleep 3
@@ -138,6 +138,8 @@ fi
 
 status=0
 apply ${ALLOW_OUTAGE:+--allow-outage} || status=$?
+# Status 5 means that `config` overrides the password, or names an aclfile that the hook lacks.
+[ $status != 5 ] || has_other_credentials || exit 0
 # Status 3 means that the configuration is valid, and that the cluster is down.
 [ $status = 3 ] || exit $status
 if [[ $(changes) = *'other certificates'* ]]; then

@@ -147,6 +147,13 @@ impl ConfigFile {
         &self.warnings
     }
 
+    /// Returns the reasons why the password or the users of a [part](Self::parse_part) cannot be put
+    /// into effect.
+    #[must_use]
+    pub fn unverified_logins(&self) -> &[String] {
+        &self.unverified_logins
+    }
+
     /// Returns the file's value of the option `name`, if it mentions that option.
     #[must_use]
     pub fn value(&self, name: &str) -> Option<Vec<u8>> {
