@@ -56,6 +56,8 @@ pub use load::{Host, LINE_LEN_MAX};
 pub use number::memory;
 #[doc(hidden)]
 pub use process::{OomScores, Syslog, parse_cpu_list};
+pub use rewrite_lines::REWRITE_MARKER;
+pub use secrets::{hide_url_secrets, public_arguments};
 pub use set::{SetContext, Update};
 pub use shoal_slots::{ClusterAuth, EndpointType, UnresolvedAddress};
 pub use text::{TextError, read_text};

@@ -12,7 +12,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use crate::fs::FILE_MODE;
+use crate::fs::PUBLIC_FILE_MODE;
 
 /// The number of queued bytes from which lines are dropped.
 const QUEUED_MAX: usize = 1 << 20;
@@ -90,7 +90,11 @@ impl Drop for LogWriter {
 /// Returns the error of the operating system.
 pub fn open(path: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
-    options.append(true).create(true).mode(FILE_MODE).open(path)
+    options
+        .append(true)
+        .create(true)
+        .mode(PUBLIC_FILE_MODE)
+        .open(path)
 }
 
 #[derive(Debug, Default)]

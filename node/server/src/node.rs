@@ -229,6 +229,7 @@ impl Node {
             .transpose()?;
         crate::disk::remove_leftovers(&config)
             .map_err(|text| StartErrorKind::Config.error(text))?;
+        crate::disk::restrict_permissions(&config, self.builder.config_file.as_deref());
         let tls = Tls::default();
         tls.configure(&config).map_err(|reason| {
             log::warning(&reason);

@@ -100,7 +100,7 @@ pub(crate) fn write_pidfile(config: &Config) {
         return;
     };
     let text = format!("{}\n", std::process::id());
-    if let Err(error) = fs::replace(&path, text.as_bytes(), false, false) {
+    if let Err(error) = fs::replace_public(&path, text.as_bytes()) {
         log::warning(&format!("Failed to write PID file: {}", error_text(&error)));
     }
 }

@@ -283,7 +283,7 @@ fn config_rewrite_output_matches_redis() {
 }
 
 #[test]
-fn rewritten_files_keep_mode_and_new_files_are_not_world_writable() {
+fn rewritten_and_new_files_are_private_with_any_umask() {
     let directory = tempfile::tempdir().unwrap();
     let at = |name: &str| directory.path().join(name);
     let mode = |path: &Path| mode_of(path) & 0o777;
@@ -293,7 +293,7 @@ fn rewritten_files_keep_mode_and_new_files_are_not_world_writable() {
     };
     let users = at("users.acl");
     let conf = format!("appendonly yes\naclfile {}\n", users.display());
-    write("redis.conf", &conf, 0o600);
+    write("redis.conf", &conf, 0o644);
     write("users.acl", "user default on nopass ~* &* +@all\n", 0o640);
     let program = shoal();
     let open = format!("#!/bin/sh\numask 0\nexec {} \"$@\"\n", program.display());
@@ -303,21 +303,22 @@ fn rewritten_files_keep_mode_and_new_files_are_not_world_writable() {
     for args in [&["CONFIG", "REWRITE"][..], &["ACL", "SAVE"], &["SAVE"]] {
         assert_eq!(client.text(args), "OK", "{args:?}");
     }
-    assert_eq!((mode(&at("redis.conf")), mode(&users)), (0o600, 0o640));
+    assert_eq!((mode(&at("redis.conf")), mode(&users)), (0o600, 0o600));
+    assert_eq!(mode(&server.file("log.txt")), 0o644);
     let home = server.home.path();
     let log = home.join("appendonlydir");
-    assert_eq!(mode(&log), 0o755);
+    assert_eq!(mode(&log), 0o700);
     let files = [home, &log].map(|directory| std::fs::read_dir(directory).unwrap());
     let files = files
         .into_iter()
         .flatten()
         .map(|entry| entry.unwrap().path());
     let modes: BTreeMap<_, _> = files
-        .filter(|path| path.is_file())
+        .filter(|path| path.is_file() && !path.ends_with("log.txt"))
         .map(|path| (path.clone(), mode(&path)))
         .collect();
     assert!(
-        modes.len() > 3 && modes.values().all(|mode| *mode == 0o644),
+        modes.len() > 3 && modes.values().all(|mode| *mode == 0o600),
         "{modes:?}"
     );
 }

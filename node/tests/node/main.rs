@@ -71,6 +71,7 @@ mod object_storage;
 mod observe;
 mod options;
 mod overload;
+mod own_files;
 mod packaging;
 mod peers;
 mod persistence;

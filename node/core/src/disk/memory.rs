@@ -121,8 +121,7 @@ impl MemoryDisk {
 
     fn apply(&mut self, operation: DiskOperation) -> Outcome {
         match operation {
-            DiskOperation::Create { file, path }
-            | DiskOperation::CreateToReplace { file, path, .. } => {
+            DiskOperation::Create { file, path } => {
                 let inode = self.create(&path);
                 self.open.insert(file, (inode, path));
             }

@@ -65,22 +65,12 @@ pub struct DiskRequest {
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum DiskOperation {
-    /// Creates or truncates a file, and opens it for writing.
+    /// Creates an empty file in place of any other at its path, and opens it for writing.
     Create {
         /// The handle by which later operations refer to the opened file.
         file: FileKey,
         /// The path of the file.
         path: String,
-    },
-    /// Like [`DiskOperation::Create`], for a temporary file that will be renamed over another. Its
-    /// permissions must not be wider than those of the replaced file.
-    CreateToReplace {
-        /// The handle by which later operations refer to the opened file.
-        file: FileKey,
-        /// The path of the temporary file.
-        path: String,
-        /// The path of the file to be replaced, which may not exist.
-        replaced: String,
     },
     /// Opens a file for appending, and creates it if needed. Returns [`DiskDone::Opened`].
     OpenAppend {
@@ -125,7 +115,8 @@ pub enum DiskOperation {
         /// The path of the file.
         path: String,
     },
-    /// Removes an unused file, incrementally if it is large. Succeeds if the file does not exist.
+    /// Removes an unused file, without a long stall if it is large. Succeeds if the file does not
+    /// exist.
     Discard {
         /// The path of the file.
         path: String,
@@ -135,7 +126,7 @@ pub enum DiskOperation {
         /// The path of the directory.
         path: String,
     },
-    /// Truncates and syncs a file that is not open.
+    /// Truncates and syncs a file that is not open. Other names of the file keep its content.
     Truncate {
         /// The path of the file.
         path: String,

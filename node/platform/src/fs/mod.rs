@@ -1,4 +1,4 @@
-//! File creation with Redis' permissions, atomic replacement, and included files.
+//! File creation with private permissions, atomic replacement, and included files.
 
 mod include;
 mod new_file;
@@ -6,5 +6,7 @@ mod replace;
 
 #[doc(hidden)]
 pub use include::read_included;
-pub use new_file::{FILE_MODE, create_to_replace, make_directories};
-pub use replace::{lock, replace, replace_secret, sync_directory_of};
+pub use new_file::{FILE_MODE, PUBLIC_FILE_MODE, create, make_directories, make_private};
+pub use replace::{
+    lock, replace, replace_public, replace_secret, sync_directory_of, truncate, unshare,
+};

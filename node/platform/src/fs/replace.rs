@@ -1,29 +1,67 @@
 //! Crash-safe file replacement: write a temporary file, sync it, rename it, sync the directory.
 
 use std::fs::File;
-use std::io::{self, Write};
+use std::io::{self, Read};
+use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
-use super::new_file::{OWNER, create, create_to_replace};
+use super::new_file::{PUBLIC_FILE_MODE, create, create_with_mode};
 
-/// Atomically replaces the content of a file, and returns the new file.
+/// Atomically replaces the content of a file, and returns the new file, which only its owner can
+/// access.
 ///
 /// With `sync`, the change is durable on return. With `locked`, the new file is locked with
 /// [`lock`] before it is renamed to `path`.
 pub fn replace(path: &Path, content: &[u8], sync: bool, locked: bool) -> io::Result<File> {
     with_temp_path(path, |temp_path| {
-        let file = create_to_replace(temp_path, path)?;
+        let file = create(temp_path)?;
         write_and_rename(file, temp_path, path, content, sync, locked)
     })
 }
 
 /// Atomically and durably replaces a file with one that only its owner can access.
 pub fn replace_secret(path: &Path, content: &[u8]) -> io::Result<()> {
+    replace(path, content, true, false).map(drop)
+}
+
+/// Atomically replaces a file with one that all users can read, unless the umask forbids it.
+pub fn replace_public(path: &Path, content: &[u8]) -> io::Result<()> {
     let replaced = with_temp_path(path, |temp_path| {
-        let file = create(temp_path, OWNER)?;
+        let file = create_with_mode(temp_path, PUBLIC_FILE_MODE)?;
+        write_and_rename(file, temp_path, path, content, false, false)
+    });
+    replaced.map(drop)
+}
+
+/// Durably shortens the file at `path` to `len` bytes. Other names of the file keep all its content.
+pub fn truncate(path: &Path, len: u64) -> io::Result<()> {
+    copy_if_shared(path, len)?;
+    let file = File::options().write(true).open(path)?;
+    file.set_len(len)?;
+    file.sync_all()
+}
+
+/// Replaces a symbolic link, or a file that has several names, with a copy. Call this before
+/// changing a file in place, because its other name may be a backup.
+pub fn unshare(path: &Path) -> io::Result<()> {
+    copy_if_shared(path, u64::MAX)
+}
+
+/// Like [`unshare`], but copies at most `len` bytes.
+fn copy_if_shared(path: &Path, len: u64) -> io::Result<()> {
+    let old = path.metadata()?;
+    if !old.is_file() || old.nlink() <= 1 && !path.is_symlink() {
+        return Ok(());
+    }
+    let replaced = with_temp_path(path, |temp_path| {
+        let file = create(temp_path)?;
+        // If root runs a repair, the node must still be able to open the copy. Other users may
+        // not change the owner.
+        let _ = fchown(&file, Some(old.uid()), Some(old.gid()));
+        let content = File::open(path)?.take(len);
         write_and_rename(file, temp_path, path, content, true, false)
     });
     replaced.map(drop)
@@ -49,7 +87,7 @@ fn write_and_rename(
     mut file: File,
     temp_path: &Path,
     path: &Path,
-    content: &[u8],
+    mut content: impl Read,
     sync: bool,
     locked: bool,
 ) -> io::Result<File> {
@@ -59,7 +97,7 @@ fn write_and_rename(
     if locked {
         lock(&file)?;
     }
-    file.write_all(content)?;
+    io::copy(&mut content, &mut file)?;
     if sync {
         file.sync_all()?;
     }

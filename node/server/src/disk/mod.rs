@@ -4,10 +4,12 @@ mod lanes;
 mod leftovers;
 mod nodes_file;
 mod open_files;
+mod permissions;
 mod reserve;
 mod spares;
 
 pub(crate) use lanes::Lanes;
 pub(crate) use leftovers::remove_leftovers;
 pub(crate) use nodes_file::NodesFile;
+pub(crate) use permissions::restrict_permissions;
 pub(crate) use reserve::Reserve;

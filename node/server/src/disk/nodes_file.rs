@@ -148,7 +148,13 @@ impl NodesFile {
     /// If `text` is shorter than the file, it is padded with empty lines. The file is therefore
     /// also valid between the write and the truncation.
     fn overwrite(&self, text: &[u8]) -> io::Result<()> {
-        let old_len = usize::try_from(self.locked.metadata()?.len()).map_err(io::Error::other)?;
+        let old = self.locked.metadata()?;
+        let is_spare = Spares(&resolve(&self.path)).contains(&old);
+        if old.nlink() > 1 + u64::from(is_spare) {
+            // The other name may be a backup.
+            return Err(Errno::MFILE.into());
+        }
+        let old_len = usize::try_from(old.len()).map_err(io::Error::other)?;
         let mut padded = text.to_vec();
         padded.resize(old_len.max(text.len()), b'\n');
         self.locked.write_all_at(&padded, 0)?;

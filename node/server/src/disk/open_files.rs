@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use shoal_core::{DiskDone, DiskError, DiskErrorKind, DiskOperation, FileKey};
 use shoal_platform::error_text;
-use shoal_platform::fs::{FILE_MODE, create_to_replace, make_directories, sync_directory_of};
+use shoal_platform::fs::{FILE_MODE, create, make_directories, sync_directory_of, truncate};
 
 use crate::context::lock;
 
@@ -74,15 +74,7 @@ impl OpenFiles {
         options.mode(FILE_MODE);
         match operation {
             DiskOperation::Create { file, path } => {
-                self.open(file, options.write(true).create(true).truncate(true), &path)?;
-                Ok(DiskDone::Done)
-            }
-            DiskOperation::CreateToReplace {
-                file,
-                path,
-                replaced,
-            } => {
-                let made = create_to_replace(Path::new(&path), Path::new(&replaced))?;
+                let made = create(Path::new(&path))?;
                 lock(&self.0).insert(file, Arc::new(made));
                 Ok(DiskDone::Done)
             }
@@ -111,9 +103,9 @@ fn execute_without_opening(operation: DiskOperation) -> io::Result<DiskDone> {
         }
         DiskOperation::Remove { path } => remove(&path)?,
         DiskOperation::Discard { path } => {
-            // Ignore a failure. Truncating in steps only avoids a long stall when the file is
-            // removed.
-            let _ = truncate_in_steps(&path);
+            // Ignore a failure. Evicting in steps only avoids a long stall when the file is removed.
+            #[cfg(target_os = "linux")]
+            let _ = evict_in_steps(&path);
             remove(&path)?;
         }
         DiskOperation::MakeDirectory { path } => match make_directories(Path::new(&path), false) {
@@ -121,11 +113,7 @@ fn execute_without_opening(operation: DiskOperation) -> io::Result<DiskDone> {
             Err(_) => {}
             Ok(()) => sync_directory_of(Path::new(&path))?,
         },
-        DiskOperation::Truncate { path, len } => {
-            let file = OpenOptions::new().write(true).open(path)?;
-            file.set_len(len)?;
-            file.sync_all()?;
-        }
+        DiskOperation::Truncate { path, len } => truncate(Path::new(&path), len)?,
         DiskOperation::Read { path, offset, len } => {
             return read(&File::open(path)?, offset, len);
         }
@@ -156,16 +144,20 @@ fn remove(path: &str) -> io::Result<()> {
     }
 }
 
-/// Truncates a large file 4 MiB at a time, in preparation for removing it. The kernel does not
-/// yield the CPU while it frees a file's pages, so removing an AOF of several gigabytes at once
-/// would stall other threads.
-fn truncate_in_steps(path: &str) -> io::Result<()> {
-    const STEP: u64 = 4 * 1024 * 1024;
-    let file = OpenOptions::new().write(true).open(path)?;
-    let mut len = file.metadata()?.len();
-    while len > STEP {
-        len -= STEP;
-        file.set_len(len)?;
+/// Evicts a file from the page cache 4 MiB at a time, in preparation for removing it. The kernel
+/// does not yield the CPU while it frees a file's pages, so removing an AOF of several gigabytes at
+/// once would stall other threads.
+///
+/// The content must stay intact, because a backup may be a link to the file, or may have it open.
+#[cfg(target_os = "linux")]
+fn evict_in_steps(path: &str) -> io::Result<()> {
+    use rustix::fs::{Advice, fadvise};
+
+    const STEP: usize = 4 * 1024 * 1024;
+    let file = File::open(path)?;
+    let step = std::num::NonZero::new(STEP as u64);
+    for offset in (0..file.metadata()?.len()).step_by(STEP) {
+        fadvise(&file, offset, step, Advice::DontNeed)?;
     }
     Ok(())
 }

@@ -4,17 +4,15 @@
 //! releases its space: a save overwrites it in place, pads it with empty lines, and renames a hard
 //! link to it over nodes.conf.
 
-use std::fs::{self, File, Metadata, OpenOptions, Permissions};
+use std::fs::{self, File, Metadata, OpenOptions};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use shoal_platform::fs::{FILE_MODE, lock, sync_directory_of};
 
 /// The bytes of a spare in addition to twice the size of nodes.conf.
 const BASE: usize = 64 * 1024;
-const OWNER: u32 = 0o600;
-const GROUP: u32 = 0o070;
 
 /// The spares of the nodes.conf at this path.
 pub(super) struct Spares<'a>(pub(super) &'a Path);
@@ -23,6 +21,9 @@ impl Spares<'_> {
     /// Creates or extends the spares for a nodes.conf of `len` bytes.
     pub(super) fn grow(&self, len: usize) -> io::Result<()> {
         for path in self.unused()? {
+            if is_shared(&path) {
+                fs::remove_file(&path)?;
+            }
             let (file, size) = open(&path)?;
             let missing = (BASE + 2 * len).saturating_sub(size);
             file.write_all_at(&vec![b'\n'; missing], size as u64)?;
@@ -32,21 +33,17 @@ impl Spares<'_> {
 
     /// Atomically and durably replaces nodes.conf, and returns the new file with its lock.
     pub(super) fn replace(&self, text: &[u8]) -> io::Result<File> {
-        let path = self.unused()?.next().ok_or(ErrorKind::NotFound)?;
+        let link = self.beside(".spare-link");
+        let _ = fs::remove_file(&link);
+        let path = self.unused()?.find(|path| !is_shared(path));
+        let path = path.ok_or(ErrorKind::NotFound)?;
         let (file, size) = open(&path)?;
         lock(&file)?;
         // If the previous rename is not durable, a power failure makes this spare nodes.conf again.
         sync_directory_of(self.0)?;
-        let old = self.0.metadata()?;
-        let denied = fchown(&file, None, Some(old.gid())).map_or(GROUP, |()| 0);
-        file.set_permissions(Permissions::from_mode(
-            OWNER | (old.mode() & FILE_MODE & !denied),
-        ))?;
         let mut padded = text.to_vec();
         padded.resize(size.max(text.len()), b'\n');
         file.write_all_at(&padded, 0)?;
-        let link = self.beside(".spare-link");
-        let _ = fs::remove_file(&link);
         fs::hard_link(path, &link)?;
         file.sync_all()?;
         fs::rename(link, self.0)?;
@@ -78,6 +75,11 @@ impl Spares<'_> {
 fn names(path: &Path, file: &Metadata) -> bool {
     path.metadata()
         .is_ok_and(|it| (it.dev(), it.ino()) == (file.dev(), file.ino()))
+}
+
+/// Returns whether an unused spare has another name, which may be a backup of nodes.conf.
+fn is_shared(path: &Path) -> bool {
+    path.metadata().is_ok_and(|spare| spare.nlink() > 1)
 }
 
 /// Opens or creates a spare, and returns it with its size.

@@ -1,7 +1,8 @@
 //! `--accept-edit`: makes an AOF load again after a deliberate edit.
 //!
-//! All changes are made in place, so that the files keep their owner and need no free space. Each
-//! one marks the AOF as edited, and an interrupted command can be repeated.
+//! All changes are made in place, so that the files keep their owner and need no free space. A
+//! file that has another name is copied first. Each change marks the AOF as edited, and an
+//! interrupted command can be repeated.
 
 use std::borrow::Cow;
 use std::fs::{self, File, OpenOptions};
@@ -11,6 +12,7 @@ use std::path::Path;
 use shoal_aof::{AofChecksum, AofErrorKind, AofReader, FileFormat, Manifest, ManifestErrorKind};
 use shoal_config::read_text;
 use shoal_platform::error_text;
+use shoal_platform::fs::unshare;
 
 use super::file::{LIMITS, READ_LEN};
 use super::{Invalid, claim, read_manifest, read_start};
@@ -56,6 +58,7 @@ fn remove_wrong_checksums(path: &Path) -> io::Result<()> {
     if !is_changed {
         return Ok(());
     }
+    unshare(path)?;
     // Truncating first would leave an empty manifest after an interruption.
     let mut file = OpenOptions::new().write(true).open(path)?;
     file.write_all(text.as_bytes())?;
@@ -68,8 +71,11 @@ fn remove_wrong_checksums(path: &Path) -> io::Result<()> {
 fn accept_file(path: &Path, last: bool) -> Result<(), Invalid> {
     let failed = |error: io::Error| failure(path, &error);
     let has_preamble = FileFormat::of(&read_start(path)?) == Some(FileFormat::Rdb);
-    let opened = OpenOptions::new().read(true).write(true).open(path);
-    let mut file = opened.map_err(failed)?;
+    let open_to_change = || {
+        unshare(path)?;
+        OpenOptions::new().read(true).write(true).open(path)
+    };
+    let mut file = File::open(path).map_err(failed)?;
     let mut start = 0;
     if has_preamble {
         start = check_rdb::check(&path.display().to_string(), &mut file)
@@ -79,10 +85,12 @@ fn accept_file(path: &Path, last: bool) -> Result<(), Invalid> {
         }
     }
     while let Some(offset) = find_mismatch(&mut file, start).map_err(failed)? {
+        file = open_to_change().map_err(failed)?;
         waive(&mut file, offset).map_err(failed)?;
         start = offset;
     }
     if last {
+        file = open_to_change().map_err(failed)?;
         let marks = format!("{DIVERGED}\r\n{}\r\n", AofChecksum::WAIVER);
         file.seek(SeekFrom::End(0)).map_err(failed)?;
         file.write_all(marks.as_bytes()).map_err(failed)?;

@@ -77,11 +77,7 @@ pub(super) fn check_file(
         let (path, error) = (path.display(), error_text(&error));
         Invalid::because(&format!("Cannot open file {path}: {error}, aborting..."))
     };
-    let opened = OpenOptions::new()
-        .read(true)
-        .write(mode != Mode::Check)
-        .open(path);
-    let mut file = opened.map_err(cannot_open)?;
+    let mut file = File::open(path).map_err(cannot_open)?;
     let size = file.metadata().map_err(cannot_open)?.len();
     if size == 0 {
         return Ok(Checked::Empty);
@@ -96,7 +92,7 @@ pub(super) fn check_file(
     };
     let parsed = read_commands(&mut file, name, start, mode)?;
     if let (Some(offset), Mode::TruncateTo(time)) = (parsed.truncate_at, mode) {
-        return truncate_to_time(&file, path, name, offset, time, last);
+        return truncate_to_time(path, name, offset, time, last);
     }
     if let Some((offset, text)) = &parsed.error {
         print(&format!("0x{offset:16x}: {text}"));
@@ -120,7 +116,7 @@ pub(super) fn check_file(
             "{name} does not begin with a command, so it is not an AOF or its format is not \
              supported. The file was not changed."
         ))),
-        (_, Mode::Fix) => fix(&file, path, name, size, ok, last),
+        (_, Mode::Fix) => fix(path, name, size, ok, last),
         _ => Err(Invalid::because(&format!(
             "AOF {name} is not valid. Use the --fix option to try fixing it."
         ))),
@@ -241,7 +237,6 @@ fn take_items(
 }
 
 fn truncate_to_time(
-    file: &File,
     path: &Path,
     name: &str,
     offset: u64,
@@ -264,7 +259,7 @@ fn truncate_to_time(
              redis-check-aof.",
         ));
     }
-    truncate(file, path, offset).map_err(|error| {
+    truncate(path, offset).map_err(|error| {
         Invalid::because(&format!(
             "Failed to truncate AOF {name} to timestamp {time}: {error}"
         ))
@@ -272,14 +267,7 @@ fn truncate_to_time(
 }
 
 /// Asks the user for confirmation, and then truncates the file to `ok` bytes.
-fn fix(
-    file: &File,
-    path: &Path,
-    name: &str,
-    size: u64,
-    ok: u64,
-    last: bool,
-) -> Result<Checked, Invalid> {
+fn fix(path: &Path, name: &str, size: u64, ok: u64, last: bool) -> Result<Checked, Invalid> {
     if !last {
         return Err(Invalid::because(&format!(
             "Failed to truncate AOF {name} because it is not the last file"
@@ -296,13 +284,12 @@ fn fix(
     if !answered || !answer.starts_with(['y', 'Y']) {
         return Err(Invalid::because("Aborting..."));
     }
-    truncate(file, path, ok)
+    truncate(path, ok)
         .map_err(|error| Invalid::because(&format!("Failed to truncate AOF {name}: {error}")))
 }
 
-fn truncate(file: &File, path: &Path, len: u64) -> io::Result<Checked> {
+fn truncate(path: &Path, len: u64) -> io::Result<Checked> {
     claim::remove(path)?;
-    file.set_len(len)?;
-    file.sync_all()?;
+    shoal_platform::fs::truncate(path, len)?;
     Ok(Checked::Truncated)
 }

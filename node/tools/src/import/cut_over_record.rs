@@ -40,7 +40,9 @@ impl CutOverRecord {
         let Some(path) = self.paths.first() else {
             return Ok(());
         };
-        path.parent().map_or(Ok(()), fs::create_dir_all)?;
+        (path.parent()).map_or(Ok(()), |parent| {
+            shoal_platform::fs::make_directories(parent, true)
+        })?;
         fs::write(
             path,
             "shoal import --follow has completed a cut-over to this node's cluster.\n",

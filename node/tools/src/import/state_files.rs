@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use sha2::{Digest, Sha256};
 use shoal_archive::import::Storage;
+use shoal_platform::fs::{create, make_directories};
 
 const READ_LEN: u64 = 256 << 10;
 /// File systems allow 255 bytes, which must include the suffixes.
@@ -75,8 +76,8 @@ impl Storage for StateFiles {
 
     fn create(&self, suffix: &str, content: &[u8]) -> Result<(), String> {
         self.with(suffix, |path| {
-            path.parent().map_or(Ok(()), fs::create_dir_all)?;
-            fs::write(path, content)
+            (path.parent()).map_or(Ok(()), |parent| make_directories(parent, true))?;
+            create(&path)?.write_all(content)
         })
     }
 

@@ -41,7 +41,7 @@ pub(super) fn complete(home: &Path, port: u16, shared: Option<&Shared>) -> io::R
         let mut file = OpenOptions::new()
             .create(true)
             .append(true)
-            .mode(0o644)
+            .mode(shoal_platform::fs::FILE_MODE)
             .open(&path)?;
         file.write_all(&more)?;
     }

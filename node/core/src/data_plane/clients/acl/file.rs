@@ -57,11 +57,8 @@ impl AclFile {
 
     pub(crate) fn save(&self, outbox: &mut Outbox) {
         let file = outbox.new_file_key();
-        let create = DiskOperation::CreateToReplace {
-            file,
-            path: self.new_path.clone(),
-            replaced: self.path.clone(),
-        };
+        let path = self.new_path.clone();
+        let create = DiskOperation::Create { file, path };
         self.submit(create, AclStep::Create(file), outbox);
     }
 

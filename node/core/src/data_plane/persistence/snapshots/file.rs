@@ -34,19 +34,10 @@ impl SnapshotFile {
     ) -> Self {
         let key = outbox.new_file_key();
         let path = temp_path.clone();
-        let (incremental, create) = match target.clone() {
-            Some(replaced) => (
-                saving.incremental_fsync,
-                DiskOperation::CreateToReplace {
-                    file: key,
-                    path,
-                    replaced,
-                },
-            ),
-            None => (
-                saving.aof_incremental_fsync,
-                DiskOperation::Create { file: key, path },
-            ),
+        let create = DiskOperation::Create { file: key, path };
+        let incremental = match target {
+            Some(_) => saving.incremental_fsync,
+            None => saving.aof_incremental_fsync,
         };
         let file = Self {
             key,
