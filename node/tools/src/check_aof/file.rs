@@ -1,7 +1,7 @@
 //! Checks a single AOF file, up to its end or its first error.
 
-use std::fs::{File, OpenOptions};
-use std::io::{self, Read, Seek, SeekFrom};
+use std::fs::File;
+use std::io::{self, BufReader, Read, Seek, SeekFrom};
 use std::path::Path;
 
 use shoal_aof::{
@@ -55,6 +55,8 @@ struct ParseResult {
     /// The number of bytes at the start of the file that are valid. `--fix` truncates the file to
     /// this length.
     valid_len: u64,
+    /// The end of the last complete command or transaction, even if no checksum covers it.
+    parsed_len: u64,
     /// The 1-based number of the first line after the valid prefix.
     line: u64,
     /// The offset and message of the error that stopped parsing, if any.
@@ -139,6 +141,7 @@ fn read_commands(
     let mut reader = AofReader::starting_at(start, LIMITS);
     let mut parsed = ParseResult {
         valid_len: start,
+        parsed_len: start,
         line: 1,
         error: None,
         truncate_at: None,
@@ -151,6 +154,13 @@ fn read_commands(
         let more = take_items(&mut reader, name, &mut parsed, mode)?;
         parsed.valid_len = reader.valid_len();
         if !more {
+            // Commands without a checksum come from another server or an interrupted write. They
+            // are suspect only if a later checksum was meant to cover them.
+            if parsed.valid_len < parsed.parsed_len
+                && !is_covered_by_checksum(file, parsed.valid_len).map_err(failed)?
+            {
+                parsed.valid_len = parsed.parsed_len;
+            }
             return Ok(parsed);
         }
         if len == 0 {
@@ -171,6 +181,22 @@ fn read_commands(
     Ok(parsed)
 }
 
+/// Returns whether the first checksum annotation after `offset` covers the bytes before it, rather
+/// than beginning the checksums of another writer.
+fn is_covered_by_checksum(file: &mut File, offset: u64) -> io::Result<bool> {
+    const PREFIX: &[u8] = b"#CRC:";
+    file.seek(SeekFrom::Start(offset))?;
+    let mut matched = 0;
+    for byte in BufReader::with_capacity(READ_LEN, file).bytes() {
+        matched = match (PREFIX.get(matched), byte?) {
+            (None, byte) => return Ok(byte != b'-'),
+            (Some(expected), byte) if byte == *expected => matched + 1,
+            (_, byte) => usize::from(byte == b'#'),
+        };
+    }
+    Ok(false)
+}
+
 /// Parses the commands and annotations that `reader` has buffered, and updates `parsed`. Returns
 /// `true` if the caller should feed more of the file, and `false` if the check should stop here.
 fn take_items(
@@ -181,6 +207,7 @@ fn take_items(
 ) -> Result<bool, Invalid> {
     loop {
         let valid_len = reader.valid_len();
+        parsed.parsed_len = valid_len;
         let awaits_checksum = reader.awaits_checksum();
         match reader.next() {
             Ok(None) => return Ok(true),
@@ -226,6 +253,7 @@ fn take_items(
                     print(&format!("AOF {name} format error"));
                 }
                 if error.kind == AofErrorKind::Checksum {
+                    parsed.parsed_len = reader.valid_len();
                     print("If you have edited the AOF on purpose, use --accept-edit.");
                 }
                 parsed.not_aof &= not_aof;
