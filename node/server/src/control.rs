@@ -3,11 +3,13 @@
 //! It has its own runtime, so that the node keeps responding on the cluster bus while the data
 //! thread is busy.
 
+use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use shoal_config::Config;
 use shoal_core::{
     ControlEventHandler, ControlPlane, Generation, LogLevel, Lookup, ToControl, ToData,
 };
@@ -15,13 +17,15 @@ use shoal_gossip::LinkId;
 use shoal_platform::clock::Clock;
 use shoal_platform::error_text;
 use shoal_slots::Instant;
-use tokio::sync::mpsc;
+use tokio::net::TcpListener;
+use tokio::sync::{mpsc, oneshot};
 
 use crate::bus::Bus;
 use crate::context::{self, spawn_local};
 use crate::disk::NodesFile;
 use crate::driver::{Driver, Plane, Shared};
 use crate::inbox::{Inbox, InboxSize};
+use crate::listeners::Ports;
 use crate::log;
 use crate::resolver::Resolver;
 use crate::tls::Tls;
@@ -30,6 +34,13 @@ use crate::tls::Tls;
 struct Save {
     generation: Generation,
     text: String,
+}
+
+/// A request to replace the listeners of the cluster bus.
+struct NewListeners {
+    listeners: Vec<std::net::TcpListener>,
+    /// Completed once the previous listeners are closed.
+    done: oneshot::Sender<()>,
 }
 
 /// The control plane (the cluster state machine) together with its clock, timer and I/O resources.
@@ -52,9 +63,27 @@ pub(crate) struct ToControlThread {
     queue: mpsc::UnboundedSender<ToControl>,
     heartbeat: Arc<AtomicU64>,
     clock: Clock,
+    listeners: mpsc::Sender<NewListeners>,
+    /// The port of the cluster bus, which stays the same if `CONFIG SET` changes `port`.
+    bus_port: u16,
 }
 
 impl ToControlThread {
+    /// Moves the listeners of the cluster bus to the current `bind` addresses.
+    pub(crate) async fn rebind(&self, config: &Config) -> io::Result<()> {
+        // The old listeners may hold some of the new addresses.
+        self.set_listeners(Vec::new()).await?;
+        let listeners = Ports::default().listen(config, self.bus_port)?;
+        self.set_listeners(listeners).await
+    }
+
+    async fn set_listeners(&self, listeners: Vec<std::net::TcpListener>) -> io::Result<()> {
+        let (done, replaced) = oneshot::channel();
+        // If the thread has stopped, this drops `done`, which fails the wait below.
+        let _ = self.listeners.send(NewListeners { listeners, done }).await;
+        replaced.await.map_err(io::Error::other)
+    }
+
     /// Sends a message to the control thread. A heartbeat, which shows that the data thread is
     /// alive, is stored as an atomic timestamp instead, so that it does not wake the control
     /// thread.
@@ -76,27 +105,35 @@ pub(crate) struct ControlQueues {
     heartbeat: Arc<AtomicU64>,
     inbox: Inbox,
     from_data: mpsc::UnboundedReceiver<ToControl>,
+    new_listeners: mpsc::Receiver<NewListeners>,
     to_data: mpsc::UnboundedSender<ToData>,
 }
 
 impl ControlQueues {
     /// Creates the channels between the control thread and the data thread. Returns the control
     /// thread's endpoints, the data thread's sender and the data thread's receiver.
-    pub(crate) fn new(clock: Clock) -> (Self, ToControlThread, mpsc::UnboundedReceiver<ToData>) {
+    pub(crate) fn new(
+        clock: Clock,
+        bus_port: u16,
+    ) -> (Self, ToControlThread, mpsc::UnboundedReceiver<ToData>) {
         let (queue, from_data) = mpsc::unbounded_channel();
         let (to_data, from_control) = mpsc::unbounded_channel();
         let heartbeat = Arc::new(AtomicU64::new(0));
         let inbox = Inbox::default();
+        let (listeners, new_listeners) = mpsc::channel(1);
         let to_control = ToControlThread {
             inbox: inbox.size.clone(),
             queue,
             heartbeat: heartbeat.clone(),
             clock,
+            listeners,
+            bus_port,
         };
         let queues = Self {
             heartbeat,
             inbox,
             from_data,
+            new_listeners,
             to_data,
         };
         (queues, to_control, from_control)
@@ -110,7 +147,7 @@ pub(crate) async fn run(
     tls: Tls,
     queues: ControlQueues,
     file: NodesFile,
-    listeners: Vec<tokio::net::TcpListener>,
+    listeners: Vec<TcpListener>,
 ) {
     let (saves, to_save) = mpsc::unbounded_channel();
     let io = ControlIo {
@@ -124,9 +161,11 @@ pub(crate) async fn run(
     };
     let control = Control::new(Shared::new(plane), clock, io);
     spawn_local(save_in_order(control.clone(), file, to_save));
-    for listener in listeners {
-        spawn_local(crate::bus::accept(control.clone(), listener));
-    }
+    spawn_local(accept_peers(
+        control.clone(),
+        listeners,
+        queues.new_listeners,
+    ));
     spawn_local(control.clone().run_timer());
     // Make an empty call to process the outputs that the control plane queued when it was created.
     // These send the initial cluster state to the data thread and save nodes.conf.
@@ -134,6 +173,32 @@ pub(crate) async fn run(
     control
         .receive(queues.from_data, ControlPlane::handle_data)
         .await;
+}
+
+/// Accepts bus connections on `listeners`, and then on those of each request.
+async fn accept_peers(
+    control: Rc<Control>,
+    mut listeners: Vec<TcpListener>,
+    mut requests: mpsc::Receiver<NewListeners>,
+) {
+    loop {
+        let accept = |listener| spawn_local(crate::bus::accept(control.clone(), listener));
+        let tasks = Vec::from_iter(listeners.into_iter().map(accept));
+        let Some(request) = requests.recv().await else {
+            return;
+        };
+        for task in tasks {
+            task.abort();
+            let _ = task.await;
+        }
+        listeners = Vec::from_iter(
+            request
+                .listeners
+                .into_iter()
+                .flat_map(TcpListener::from_std),
+        );
+        let _ = request.done.send(());
+    }
 }
 
 impl Plane for ControlPlane {

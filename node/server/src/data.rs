@@ -59,7 +59,7 @@ pub(crate) struct DataIo {
     lazyfree: Lazyfree,
     /// Set at startup.
     sampler: OnceCell<Sampler>,
-    to_control: Option<ToControlThread>,
+    pub(crate) to_control: Option<ToControlThread>,
     /// Set at startup if the node has a manager.
     to_manager: OnceCell<mpsc::UnboundedSender<ToManager>>,
     pub(crate) config_file: Option<PathBuf>,

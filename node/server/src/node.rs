@@ -326,7 +326,7 @@ impl Node {
             .listen(config, port)
             .map_err(|error| listeners::cannot_listen(port, "cluster", error))?;
         self.addresses.bus = listeners::addresses(&listeners);
-        let (queues, to_control, from_control) = ControlQueues::new(clock);
+        let (queues, to_control, from_control) = ControlQueues::new(clock, port);
         let run = move |listeners| control::run(plane, clock, tls, queues, file, listeners);
         let thread = ServerThread::start("shoal-control", config.server_cpulist(), listeners, run);
         self.control =

@@ -122,6 +122,11 @@ async fn apply(
                     .map_err(|()| NO_ADDRESS)?;
             }
             data.io.proxy.rebind(config).await.map_err(|_| NO_ADDRESS)?;
+            let served = data.io.metrics.serve(config, &mut Ports::default());
+            served.map_err(|_| NO_ADDRESS)?;
+            if let Some(control) = &data.io.to_control {
+                control.rebind(config).await.map_err(|_| NO_ADDRESS)?;
+            }
         }
         Concern::TlsPort => {
             descriptors::raise_limit_for_port("tls-port", config);

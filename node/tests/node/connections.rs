@@ -166,3 +166,25 @@ fn toggling_io_uring_keeps_connections_open() {
         }
     }
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn config_set_bind_moves_every_listener() {
+    let ports = [(); 4].map(|()| crate::harness::free_port());
+    let [bus, metrics, proxy, sentinel] = ports;
+    let options = format!(
+        "--cluster-port {bus} --metrics-port {metrics} --proxy-port {proxy} \
+         --sentinel-port {sentinel}"
+    );
+    let server = Server::start_node(&crate::harness::words(&options));
+    let mut client = server.client();
+    let listening = |host: &str| ports.map(|port| TcpStream::connect((host, port)).is_ok());
+    client.ok(&["CONFIG", "SET", "bind", "127.0.0.2"]);
+    assert_eq!(listening("127.0.0.1"), [false; 4]);
+    assert_eq!(listening("127.0.0.2"), [true; 4]);
+    // The bus is moved last, so all others must move back.
+    let _taken = std::net::TcpListener::bind(("127.0.0.3", bus)).unwrap();
+    let refusal = client.text(&["CONFIG", "SET", "bind", "127.0.0.3"]);
+    assert_contains!(refusal, "Failed to bind");
+    crate::harness::wait_for("the old listeners", || listening("127.0.0.2") == [true; 4]);
+}
