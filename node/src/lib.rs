@@ -67,6 +67,9 @@ pub fn main(extensions: &[&'static Extension]) -> ExitCode {
         .skip(1)
         .map(OsStringExt::into_vec)
         .collect();
+    // `shoal call NODE COMMAND…` can have keys and values in any later argument.
+    let is_call = args.first().is_some_and(|name| name == b"call");
+    shoal_server::hide_secret_arguments(&args, if is_call { 1 } else { args.len() });
     let extensions = match Extensions::new(BUNDLED.iter().chain(extensions).copied()) {
         Ok(extensions) => extensions,
         Err(conflict) => return fail(&conflict.to_string()),

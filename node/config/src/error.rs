@@ -22,7 +22,7 @@ pub enum FatalError {
     AtLine {
         /// The line number within its file, starting at 1.
         line: usize,
-        /// The line, without surrounding whitespace.
+        /// The line, without surrounding whitespace and the parts that may be secret.
         text: String,
         /// The reason that the line is invalid.
         reason: String,

@@ -28,6 +28,7 @@ mod process;
 mod reference;
 mod rewrite;
 mod rewrite_lines;
+mod secrets;
 mod set;
 mod special;
 mod table;

@@ -10,12 +10,13 @@
 use shoal_slots::ClusterAuth;
 
 use crate::comment::ParsedLine;
-use crate::config::{Config, is_sensitive};
+use crate::config::Config;
 use crate::error::{FatalError, NO_SENTINEL, lossy, truncate};
 use crate::kind::Flags;
 use crate::line::{split_args, trim};
 use crate::newer::translate;
 use crate::options::{self, Definition, Id};
+use crate::secrets::public_line;
 use crate::text::read_text;
 use crate::value::{Value, parse};
 
@@ -186,7 +187,7 @@ impl Loader<'_> {
         if comment.is_some() {
             self.warnings.push(format!(
                 "Ignored the trailing comment in the configuration line '{}'. Redis would reject this line",
-                redacted(&tokens, line)
+                truncate(&shown_line(line))
             ));
         }
         let Some((name, values)) = tokens.split_first() else {
@@ -204,7 +205,7 @@ impl Loader<'_> {
         };
         match result {
             Err(reason) if spec.flags.contains(Flags::LENIENT) && !values.is_empty() => {
-                let line = redacted(&tokens, line);
+                let line = truncate(&shown_line(line)).into_owned();
                 self.warnings.push(format!(
                     "Ignored the invalid configuration line '{line}': {reason}"
                 ));
@@ -315,24 +316,19 @@ impl Loader<'_> {
     }
 
     fn user(&mut self, name: &[u8], tokens: &[Vec<u8>]) -> Result<(), String> {
-        let declared = |invalid_arg: &[u8], reason: &str| {
-            Err(format!(
-                "Error in user declaration '{}': {reason}",
-                lossy(invalid_arg)
-            ))
-        };
+        // The message omits the rule, because that may be a password.
+        let declared = |reason: &str| Err(format!("Error in user declaration: {reason}"));
         let users = &self.config.directives().users;
         if users
             .iter()
             .any(|user| user.first().is_some_and(|known| known == name))
         {
             return declared(
-                name,
                 "Duplicate user found. A user can only be defined once in config files",
             );
         }
         if let Err((index, reason)) = self.host.check_user(tokens) {
-            return declared(tokens.get(index).map_or(name, Vec::as_slice), &reason);
+            return declared(&format!("argument {index}: {reason}"));
         }
         let rules = tokens.iter().skip(1).cloned().collect();
         self.config.directives_mut().users.push(rules);
@@ -454,18 +450,7 @@ fn include_error(path: &[u8], open: &[OpenFile], includes: usize) -> Option<Stri
     (includes > INCLUDES_MAX).then(|| format!("more than {INCLUDES_MAX} files are included"))
 }
 
-/// Converts a line to text for an error message, truncated to `LINE_LEN_MAX` bytes.
+/// Converts a line to text for a message, without secrets and truncated to `LINE_LEN_MAX` bytes.
 fn shown_line(line: &[u8]) -> String {
-    lossy(line.get(..line.len().min(LINE_LEN_MAX)).unwrap_or_default())
-}
-
-/// Formats a configuration line for the server log. The arguments of `user` lines and sensitive
-/// options are omitted, because more people can usually read the log than the configuration file.
-fn redacted(tokens: &[Vec<u8>], line: &[u8]) -> String {
-    match tokens.first() {
-        Some(name) if is_sensitive(name) || name.eq_ignore_ascii_case(b"user") => {
-            format!("{} ...", lossy(name))
-        }
-        _ => truncate(&shown_line(line)).into_owned(),
-    }
+    public_line(line.get(..line.len().min(LINE_LEN_MAX)).unwrap_or_default())
 }

@@ -4,7 +4,7 @@ use std::io::Read;
 use std::process::ExitCode;
 use std::sync::OnceLock;
 
-use shoal_config::{CommandLine, Commit, FatalError};
+use shoal_config::{CommandLine, Commit, FatalError, hide_url_secrets};
 use shoal_keyspace::Extensions;
 
 use crate::process::{Supervisor, daemon};
@@ -53,7 +53,8 @@ pub fn main_with_extensions(args: &[Vec<u8>], commit: Commit, extensions: Extens
         // Like Redis, write a failure to open the configuration file to the log, and other
         // configuration errors to standard error.
         Err(error @ FatalError::CannotOpen { .. }) => {
-            log::warning(&error.to_string());
+            let args = args.iter().map(|arg| String::from_utf8_lossy(arg));
+            log::warning(&hide_url_secrets(&error.to_string(), args));
             return ExitCode::FAILURE;
         }
         Err(error) => {

@@ -73,7 +73,7 @@ pub use builder::Builder;
 pub use cli::{main, main_with_commit, main_with_extensions};
 pub use error::{Exit, ShutdownError, StartError, StartErrorKind};
 pub use local::{LocalClient, LocalClientError};
-pub use process::ProcessControl;
+pub use process::{ProcessControl, hide_secret_arguments};
 pub use server::{Addresses, Server};
 
 // The crates that appear in the public API, and their most used types.

@@ -83,6 +83,7 @@ mod releases;
 mod replication_matrix;
 mod restart;
 mod restore;
+mod secrets;
 mod sentinel;
 mod set_aside;
 mod simulate;

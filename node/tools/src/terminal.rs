@@ -19,7 +19,20 @@ const FOREGROUND_POLL: Duration = Duration::from_millis(500);
 
 /// Parses the arguments after the name of the command. Exits if they are invalid.
 pub(crate) fn options<T: Parser>() -> T {
-    T::parse_from(std::env::args_os().skip(1))
+    T::try_parse_from(std::env::args_os().skip(1)).unwrap_or_else(|error| {
+        let text = error.to_string();
+        if without_url_secrets(&text) == text || !error.use_stderr() {
+            error.exit();
+        }
+        let _ = print_error(text.trim_end());
+        std::process::exit(error.exit_code())
+    })
+}
+
+/// Returns `text` without the logins in this process's arguments.
+pub(crate) fn without_url_secrets(text: &str) -> String {
+    let args = std::env::args_os().map(|arg| arg.to_string_lossy().into_owned());
+    shoal_config::hide_url_secrets(text, args)
 }
 
 /// Parses a number of milliseconds, or a duration with a unit such as `4s`. Returns milliseconds.
@@ -56,7 +69,7 @@ pub(crate) fn plural(count: u64, one: &str, many: &str) -> String {
 /// Writes `reason` to standard error and returns a failure code.
 #[allow(clippy::print_stderr, reason = "tools have no log")]
 pub(crate) fn print_error(reason: &str) -> ExitCode {
-    eprintln!("{reason}");
+    eprintln!("{}", without_url_secrets(reason));
     ExitCode::FAILURE
 }
 

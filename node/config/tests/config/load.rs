@@ -111,7 +111,7 @@ fn invalid_value_errors_match_redis() {
         ("sentinel foo", shoal_config::NO_SENTINEL),
         (
             "user a on\nuser a off",
-            "Error in user declaration 'a': Duplicate user found. A user can only be defined once in config files",
+            "Error in user declaration: Duplicate user found. A user can only be defined once in config files",
         ),
         ("foo.bar", "Module config specified without value"),
         ("include", "Bad directive or wrong number of arguments"),
@@ -252,11 +252,11 @@ fn line_length_is_limited_to_one_mebibyte() {
 
 #[test]
 fn error_for_an_overlong_line_states_the_reason_before_a_shortened_copy_of_the_line() {
-    let long = format!("requirepass {}", "a".repeat(LINE_LEN_MAX));
+    let long = format!("logfile {}", "a".repeat(LINE_LEN_MAX));
     let text = load(&long).unwrap_err().to_string();
     let reason = text.find("line is longer than 1048576 bytes").unwrap();
     assert!(
-        reason < text.find(">>> 'requirepass aaa").unwrap() && text.len() < 500,
+        reason < text.find(">>> 'logfile aaa").unwrap() && text.len() < 500,
         "{text}"
     );
     assert!(text.ends_with("aaa...'"));

@@ -23,6 +23,7 @@ pub(crate) use group::group_id;
 pub(crate) use restart::Launch;
 pub(crate) use startup_pages::release_startup_pages;
 pub(crate) use supervisor::Supervisor;
+pub use title::hide_secret_arguments;
 pub(crate) use title::show_title;
 
 use crate::context::{self, controls};

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-use shoal_config::Config;
+use shoal_config::{Config, public_arguments};
 use shoal_platform::error_text;
 
 use crate::ProcessControl;
@@ -25,6 +25,23 @@ const LEN: usize = 2048;
 /// The buffer is on the heap, because the kernel does not read a title from file-backed memory such
 /// as a static array.
 static TITLE: OnceLock<Box<[AtomicU8]>> = OnceLock::new();
+
+/// Removes the first argument that may contain a secret, and all later ones, from the command line
+/// that `ps` shows. `args` are the arguments after the program name, of which at most `public_max`
+/// stay visible.
+///
+/// This works only on Linux, and only while the process has a single thread.
+pub fn hide_secret_arguments(args: &[Vec<u8>], public_max: usize) {
+    let public = public_arguments(args.get(..public_max).unwrap_or(args));
+    if public.len() == args.len() {
+        return;
+    }
+    let program = std::env::args_os().next().unwrap_or_else(|| "shoal".into());
+    let shown = [&[program.as_bytes().to_vec()], public, &[b"...".to_vec()]].concat();
+    let bytes = shown.join(&0).into_iter().chain([0]);
+    // No log exists yet, and the program works without this.
+    let _ = system::show(Vec::from_iter(bytes.map(AtomicU8::new)).leak());
+}
 
 /// Allocates the title buffer and registers it with the kernel, if titles are enabled.
 pub(super) fn init(config: &Config) {

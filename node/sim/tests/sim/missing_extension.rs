@@ -60,7 +60,7 @@ impl Sample {
 fn cluster(lacking: HostId, mode: SyncMode, conf: &str) -> World {
     let options = Options {
         nodes: 7,
-        conf: format!("cluster-allow-replica-migration no\n{conf}"),
+        conf: format!("cluster-allow-replica-migration no\nhide-user-data-from-log no\n{conf}"),
         ..Options::default()
     };
     let mut world = World::stopped(1, options);

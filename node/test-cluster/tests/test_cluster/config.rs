@@ -15,7 +15,7 @@ fn shard() -> Builder {
 #[test]
 fn invalid_line_is_reported_with_its_number_in_the_users_text() {
     for (config, expected) in [
-        ("maxmemroy 1mb", "at line 1: 'maxmemroy 1mb': Bad directive"),
+        ("maxmemroy 1mb", "at line 1: 'maxmemroy ...': Bad directive"),
         (
             "# limit\r\n\r\nmaxmemory lots",
             "at line 3: 'maxmemory lots'",
@@ -23,7 +23,7 @@ fn invalid_line_is_reported_with_its_number_in_the_users_text() {
         ("hz 20\ninclude other.conf", "at line 2: no such file"),
         ("hz 20\naclfile users.acl", "at line 2: no such file"),
         ("sentinel-aclfile users.acl", "at line 1: no such file"),
-        ("hz 20\nuser app on +@nothing", "at line 2: 'user app"),
+        ("hz 20\nuser app on +@nothing", "at line 2: 'user ...'"),
     ] {
         assert_error(shard().config(config).start(), InvalidInput, expected);
     }

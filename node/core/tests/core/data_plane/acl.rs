@@ -344,7 +344,7 @@ fn users_in_config_are_loaded_and_validated_at_startup() {
     rig.ask(client, "RESET");
     rig.expect(client, "PING", "-NOAUTH Authentication required.\r\n");
 
-    let mut rig = Rig::standalone("user alice +nothing\n");
+    let mut rig = Rig::standalone("user alice +nothing\nhide-user-data-from-log no\n");
     let why = rig.plane.load_acl_users(None).unwrap_err();
     let expected = "Error loading ACL rule '+nothing' for the user named 'alice'";
     assert_contains(&why, expected);

@@ -525,7 +525,8 @@ fn node_without_the_extension_refuses_its_files_and_names_the_cause() {
         rig.ask(client, "NOTE.SET a x");
         rig.ask_and_run(client, save);
         rig.advance_ms(2000);
-        let plain = Rig::boot(text, rig.disk.clone());
+        let options = format!("hide-user-data-from-log no\n{text}");
+        let plain = Rig::boot(&options, rig.disk.clone());
         assert!(fatal(&plain), "{text}");
         assert_contains(&format!("{:?} {:?}", plain.log, plain.events), cause);
     }
@@ -541,7 +542,8 @@ fn node_without_the_extension_skips_its_values_on_request() {
         rig.ask_all(client, &["NOTE.SET a x", "SET b x"]);
         rig.ask_and_run(client, save);
         rig.advance_ms(2000);
-        let mut plain = Rig::boot(&format!("rdb-skip-unknown yes\n{text}"), rig.disk.clone());
+        let options = format!("rdb-skip-unknown yes\nhide-user-data-from-log no\n{text}");
+        let mut plain = Rig::boot(&options, rig.disk.clone());
         assert!(
             !fatal(&plain) && plain.logged("test-note"),
             "{:?}",
@@ -563,7 +565,7 @@ fn extension_cannot_be_unloaded() {
 fn value_that_the_extension_rejects_stops_the_load_with_its_reason() {
     let (mut rig, client) = start("");
     rig.ask_all(client, &["NOTE.SET a bad", "SAVE"]);
-    let (restarted, _) = boot("", rig.disk.clone());
+    let (restarted, _) = boot("hide-user-data-from-log no", rig.disk.clone());
     let reason = "the test-note value of key 'a' cannot be loaded: a bad note";
     assert!(fatal(&restarted) && restarted.logged(reason));
 }

@@ -4,12 +4,12 @@ use crate::support::files::disk_with;
 use crate::support::net::Net;
 use crate::support::{Rig, encode};
 
-/// Checks that `scenario` logs the word `secret` by default, and a placeholder with the option.
+/// Checks that `scenario` logs the word `secret` without the option, and a placeholder by default.
 #[track_caller]
 fn assert_hidden(scenario: impl Fn(&str) -> Rig) {
-    let shown = scenario("");
+    let shown = scenario("hide-user-data-from-log no");
     assert!(shown.logged("secret"), "{:?}", shown.log);
-    let hidden = scenario("hide-user-data-from-log yes");
+    let hidden = scenario("");
     assert!(
         hidden.logged("*redacted*") && !hidden.logged("secret"),
         "{:?}",

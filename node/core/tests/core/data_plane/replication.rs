@@ -383,7 +383,7 @@ fn primary_disconnects_replica_that_sends_a_command_needing_a_reply() {
             Some("ERR Replica can't interact with the keyspace"),
         ),
     ] {
-        let mut net = Net::start(1, "");
+        let mut net = Net::start(1, "hide-user-data-from-log no");
         let replica = net.rigs[0].client();
         net.ask_as(0, replica, "PSYNC ? -1");
         net.ask_as(0, replica, command);

@@ -214,7 +214,7 @@ fn unknown_command() -> Vec<u8> {
 
 #[test]
 fn replica_disconnects_and_fully_resyncs_when_a_replicated_command_fails() {
-    let (mut rig, client) = replica("");
+    let (mut rig, client) = replica("hide-user-data-from-log no");
     full_resync(&mut rig, &snapshot(&[("own", b"1")]));
     receive(&mut rig, &unknown_command());
     assert_eq!(info(&mut rig, "master_link_status"), "down");
@@ -312,7 +312,7 @@ const RDB_WITH_UNKNOWN_TYPE: &[u8] = b"REDIS0014\xfa\x09redis-ver\x058.8.0\xfe\0
 #[test]
 fn unknown_rdb_type_fails_resync_unless_rdb_skip_unknown_is_set() {
     let what = "unsupported value type: Redis 8 array (written by Redis 8.8.0)";
-    let (mut rig, _) = replica("");
+    let (mut rig, _) = replica("hide-user-data-from-log no");
     full_resync(&mut rig, RDB_WITH_UNKNOWN_TYPE);
     let reason = info(&mut rig, "master_link_down_reason");
     assert_contains(&reason, "'arr'");
@@ -320,7 +320,10 @@ fn unknown_rdb_type_fails_resync_unless_rdb_skip_unknown_is_set() {
 
     let mut view = shoal_slots::ClusterView::builder(node(0));
     view.state(shoal_slots::ClusterState::Ok);
-    let mut rig = Rig::cluster(view.build(), "rdb-skip-unknown yes");
+    let mut rig = Rig::cluster(
+        view.build(),
+        "rdb-skip-unknown yes\nhide-user-data-from-log no",
+    );
     rig.become_replica_of(node_id(b'b'), "127.0.0.1", 7000);
     full_resync(&mut rig, RDB_WITH_UNKNOWN_TYPE);
     rig.run_pending();
@@ -384,7 +387,7 @@ fn failed_command_in_aof_is_logged_and_skipped() {
     let disk = disk_with("appendonly.aof", &unknown_command());
     let (mut rig, [client]) = Rig::boot("appendonly yes\nsave \"\"", disk).with_clients();
     rig.expect(client, "GET after", "$1\r\n1\r\n");
-    assert!(rig.logged("'ERR syntax error' after processing the command 'SET' at offset"));
+    assert!(rig.logged("'ERR *redacted*' after processing the command 'SET' at offset"));
     assert!(rig.logged("1 commands in the append only file could not be executed"));
 }
 

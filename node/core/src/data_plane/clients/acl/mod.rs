@@ -184,7 +184,14 @@ impl Access {
         let redaction = outbox.redaction;
         let shown = |why: String| match redaction {
             Redaction::Off => why,
-            Redaction::On => "start with '--hide-user-data-from-log no' to see the details".into(),
+            // Names and rules are quoted.
+            Redaction::On => match why.split_once('\'') {
+                Some((start, _)) => format!(
+                    "{start}{}. Start with '--hide-user-data-from-log no' to see the details",
+                    redaction.text("")
+                ),
+                None => why,
+            },
         };
         let remarks = self.users.configure(lines).map_err(shown);
         for remark in
