@@ -20,6 +20,7 @@ mod kind;
 mod line;
 mod load;
 mod local;
+mod managed_tls;
 mod newer;
 mod number;
 pub mod options;

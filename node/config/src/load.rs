@@ -14,6 +14,7 @@ use crate::config::Config;
 use crate::error::{FatalError, NO_SENTINEL, lossy, truncate};
 use crate::kind::Flags;
 use crate::line::{split_args, trim};
+use crate::managed_tls;
 use crate::newer::translate;
 use crate::options::{self, Definition, Id};
 use crate::secrets::public_line;
@@ -111,6 +112,8 @@ struct Loader<'a> {
     save_seen: bool,
     /// Whether a line sets `cluster-databases`, even to its default.
     has_stated_count: bool,
+    /// The options of [`managed_tls::IMPLIED`] that a line sets, even to their defaults.
+    stated_for_tls: Vec<Id>,
     /// The option that the current line has set.
     stated: Option<Id>,
 }
@@ -121,15 +124,20 @@ pub(crate) fn load(
     text: &[u8],
     host: &mut dyn Host,
 ) -> Result<Vec<String>, FatalError> {
+    let had_managed_tls = managed_tls::applies_to(config);
     let mut loader = Loader {
         config,
         host,
         warnings: Vec::new(),
         save_seen: false,
         has_stated_count: false,
+        stated_for_tls: Vec::new(),
         stated: None,
     };
     loader.run(OpenFile::new(path.unwrap_or_default(), text)?)?;
+    if !had_managed_tls && managed_tls::applies_to(loader.config) {
+        managed_tls::apply_defaults(loader.config, &loader.stated_for_tls);
+    }
     loader.finish()?;
     Ok(loader.warnings)
 }
@@ -238,6 +246,9 @@ impl Loader<'_> {
         }
         self.save_seen |= spec.id == Id::SAVE;
         self.has_stated_count |= spec.id == Id::CLUSTER_DATABASES;
+        if managed_tls::IMPLIED.contains(&spec.id) && !self.stated_for_tls.contains(&spec.id) {
+            self.stated_for_tls.push(spec.id);
+        }
         self.config.put(spec.id, value);
         self.stated = Some(spec.id);
         Ok(())

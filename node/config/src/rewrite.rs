@@ -7,6 +7,7 @@
 use crate::config::Config;
 use crate::kind::Kind;
 use crate::line::{quote, split_args};
+use crate::managed_tls;
 use crate::number::show_memory;
 use crate::options::{self, Definition, Id};
 use crate::rewrite_lines::Rewriter;
@@ -42,6 +43,9 @@ fn rewrite_option(config: &Config, spec: &Definition, rewriter: &mut Rewriter) {
     // The packaged file has `cluster-start-unsharded`. A copy in the file that includes it would
     // prevent a downgrade, and its one lasting effect is written as `cluster-databases`.
     let changed = !config.has_default(spec.id) && spec.id != Id::CLUSTER_START_UNSHARDED;
+    // Without their lines, these options would get other defaults at the next start.
+    let changed =
+        changed || managed_tls::IMPLIED.contains(&spec.id) && managed_tls::applies_to(config);
     rewriter.processed.insert(name.to_vec());
     match (spec.kind, value) {
         // Write no line for an unset text option, for `replicaof` on a primary, or for the default

@@ -6,6 +6,7 @@ use crate::config::{Config, redact};
 use crate::error::{SetError, lossy};
 use crate::kind::Flags;
 use crate::load::HZ_BOUNDS;
+use crate::managed_tls;
 use crate::newer::translate;
 use crate::options::{self, Definition, Id};
 use crate::value::{Value, parse};
@@ -53,6 +54,8 @@ pub(crate) fn set(
     context: SetContext,
 ) -> Result<Vec<Update>, SetError> {
     let assignments = resolve_options(pairs, context)?;
+    let is_named = |id: &Id| assignments.iter().any(|(spec, ..)| spec.id == *id);
+    let may_add_tls = managed_tls::applies_to(config) || managed_tls::IMPLIED.iter().all(is_named);
     let mut changes = Vec::new();
     for (spec, name, text) in assignments {
         let (text, warning) = match translate(spec, text) {
@@ -85,6 +88,16 @@ pub(crate) fn set(
                 });
             }
         }
+    }
+    // Applying the defaults instead would cut a running node off from its cluster.
+    if !may_add_tls && managed_tls::applies_to(config) {
+        config.revert(changes);
+        return Err(SetError::Refused {
+            argument: "tls-port".into(),
+            reason: "on a managed node, also set port, tls-cluster and tls-replication in this \
+                     command"
+                .into(),
+        });
     }
     Ok(changes)
 }

@@ -535,3 +535,30 @@ fn debug_output_shows_changed_options_but_no_secret() {
         "{text}"
     );
 }
+
+#[test]
+fn managed_node_with_a_tls_port_encrypts_its_links_unless_a_line_says_otherwise() {
+    let tls = |config: &Config| {
+        (
+            config.port(),
+            config.tls_cluster(),
+            config.tls_replication(),
+        )
+    };
+    for (lines, expected) in [
+        ("tls-port 1", (0, true, true)),
+        ("tls-port 1\nport 6379", (6379, true, true)),
+        ("tls-port 1\ntls-replication no", (6379, true, false)),
+        ("tls-port 1\ntls-cluster no", (6379, false, true)),
+        ("tls-port 1\ncluster-managed no", (6379, false, false)),
+        ("", (6379, false, false)),
+    ] {
+        let (config, _) = load(&format!("cluster-managed yes\n{lines}")).unwrap();
+        assert_eq!(tls(&config), expected, "{lines}");
+        let rewritten = String::from_utf8(config.rewrite(b"", None)).unwrap();
+        assert_eq!(tls(&load(&rewritten).unwrap().0), expected, "{rewritten}");
+    }
+    let (mut config, _) = load("cluster-managed yes").unwrap();
+    let refusal = config.update(&[(b"tls-port", b"1")], Default::default());
+    assert!(refusal.is_err() && config.tls_port() == 0);
+}

@@ -1,6 +1,7 @@
 //! TLS for clients, replication and the cluster bus, tested against redis-cli and Redis.
 
 mod client;
+mod managed;
 mod proxy;
 mod renewal;
 mod sessions;
