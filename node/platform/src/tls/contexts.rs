@@ -7,7 +7,7 @@ use std::sync::Arc;
 use shoal_config::{Config, TlsAuthClients};
 use tokio_rustls::rustls::client::WebPkiServerVerifier;
 use tokio_rustls::rustls::crypto::CryptoProvider;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio_rustls::rustls::server::danger::ClientCertVerifier;
 use tokio_rustls::rustls::server::{NoClientAuth, NoServerSessionStorage, WebPkiClientVerifier};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion};
@@ -15,7 +15,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::certificate::{Certificate, Certificates};
 use super::sessions::Sessions;
-use super::verify::{AnyNameVerifier, Authorities, ClientVerifier};
+use super::verify::{Authorities, ClientVerifier, ServerVerifier};
 use super::{ciphers, errors, files, keys};
 
 /// The TLS acceptors (server side) and the TLS connector (client side) of a node.
@@ -73,8 +73,9 @@ struct Common {
     versions: Vec<&'static SupportedProtocolVersion>,
     /// The trusted CAs; `None` if none is configured and no peer needs to be verified.
     authorities: Option<Authorities>,
-    /// Whether outgoing connections check the host name in the server's certificate.
-    checks_names: bool,
+    /// The name that a server's certificate must have, unless it has that of the dialed host. `None`
+    /// skips the check of names.
+    other_name: Option<ServerName<'static>>,
 }
 
 impl fmt::Debug for Contexts {
@@ -138,14 +139,16 @@ impl Contexts {
     }
 
     /// Like [`Self::connector`], but a server's certificate must also be valid for the host name
-    /// that is connected to. Use this with CAs that sign certificates for other parties too.
+    /// that is connected to, or for `seed`. That is the host from which the client learns the
+    /// addresses of the other nodes, which may share its certificate.
     ///
     /// # Errors
     /// Returns a message for the user if a file or an option is missing or invalid.
-    pub fn connector_checking_names(config: &Config) -> Result<TlsConnector, String> {
+    pub fn connector_checking_names(config: &Config, seed: &str) -> Result<TlsConnector, String> {
         let dir = Path::new("");
         let mut common = Common::load(config, dir)?;
-        common.checks_names = true;
+        let name = ServerName::try_from(seed.to_owned());
+        common.other_name = Some(name.map_err(|error| format!("{seed}: {error}"))?);
         Ok(Arc::new(common.client(client_identity(config, dir)?)?).into())
     }
 }
@@ -191,7 +194,7 @@ impl Common {
             provider: Arc::new(provider),
             versions: ciphers::versions(config.tls_protocols().as_deref())?,
             authorities,
-            checks_names: false,
+            other_name: None,
         })
     }
 
@@ -254,16 +257,14 @@ impl Common {
             .with_protocol_versions(&self.versions)
             .map_err(text)?;
         let builder = match authorities {
-            Some(authorities) if self.checks_names => {
-                builder.with_root_certificates(authorities.roots)
-            }
             Some(authorities) => {
                 let provider = self.provider.clone();
                 let roots = authorities.roots.clone();
                 let webpki = WebPkiServerVerifier::builder_with_provider(roots, provider)
                     .build()
                     .map_err(|error| error.to_string())?;
-                let verifier = AnyNameVerifier {
+                let verifier = ServerVerifier {
+                    other_name: self.other_name.clone(),
                     webpki,
                     authorities,
                 };

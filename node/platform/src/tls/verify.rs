@@ -1,7 +1,7 @@
 //! Certificate verification. A peer's certificate is trusted if a configured CA signed it, or if it
 //! is itself a configured CA certificate.
 //!
-//! Like Redis, Shoal does not check host names, because node addresses change. The CA in
+//! Like Redis, a node does not check host names, because node addresses change. The CA in
 //! `tls-ca-cert-file` is assumed to sign certificates for this cluster only.
 
 use std::sync::Arc;
@@ -40,14 +40,16 @@ impl Authorities {
     }
 }
 
-/// A server certificate verifier that checks everything except the host name.
+/// A server certificate verifier that accepts other host names than the one that was dialed.
 #[derive(Debug)]
-pub(super) struct AnyNameVerifier {
+pub(super) struct ServerVerifier {
+    /// The only other name that is accepted. `None` accepts any name.
+    pub(super) other_name: Option<ServerName<'static>>,
     pub(super) webpki: Arc<WebPkiServerVerifier>,
     pub(super) authorities: Authorities,
 }
 
-impl ServerCertVerifier for AnyNameVerifier {
+impl ServerCertVerifier for ServerVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -56,19 +58,26 @@ impl ServerCertVerifier for AnyNameVerifier {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let verified = self.webpki.verify_server_cert(
-            end_entity,
-            intermediates,
-            server_name,
-            ocsp_response,
-            now,
-        );
-        match verified {
-            // Ignore a host name mismatch. webpki checks the name last, so all other checks have
-            // passed.
+        let verify = |name: &ServerName<'_>| {
+            (self.webpki).verify_server_cert(end_entity, intermediates, name, ocsp_response, now)
+        };
+        match verify(server_name) {
+            // webpki checks the name last, so all other checks have passed.
             Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-            )) => Ok(ServerCertVerified::assertion()),
+            )) => match &self.other_name {
+                // A certificate that is itself trusted identifies its server without a name.
+                Some(name)
+                    if !self
+                        .authorities
+                        .certificates
+                        .iter()
+                        .any(|own| own == end_entity) =>
+                {
+                    verify(name)
+                }
+                _ => Ok(ServerCertVerified::assertion()),
+            },
             Err(error) if self.authorities.is_configured_ca(end_entity, &error) => {
                 Ok(ServerCertVerified::assertion())
             }

@@ -40,9 +40,8 @@ fn import_reads_a_tls_source_into_a_plain_target() {
         &[password],
     );
     expect_failure(result, "certificate");
-    // The certificate is for the name `node`, which matters only with the system's CAs.
-    let result = import(&args, &[password, ("SSL_CERT_FILE", &ca)]);
-    expect_failure(result, "not valid for name");
+    // The system's CAs apply by default, so the handshake succeeds.
+    expect_failure(import(&args, &[("SSL_CERT_FILE", &ca)]), "NOAUTH");
     let args = [&args[..], &["--from-cacert", &ca]].concat();
     expect_failure(import(&args, &[]), "NOAUTH");
     let (ok, output) = import(&args, &[password]);

@@ -66,7 +66,8 @@ impl Authority {
 
     fn sign_with(&self, name: &str, customize: impl FnOnce(&mut CertificateParams)) {
         let key = KeyPair::generate().unwrap();
-        let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();
+        let mut params =
+            CertificateParams::new([name, "127.0.0.1", "localhost"].map(String::from)).unwrap();
         params.distinguished_name = subject_name(name);
         customize(&mut params);
         let certificate = params.signed_by(&key, &self.issuer).unwrap();
@@ -531,4 +532,39 @@ fn ping_accepts_redis_cli_tls_options() {
     let other = Authority::new();
     let untrusted = other.path("ca", "crt");
     assert!(!run_shoal(&["ping", &address, "--tls", "--cacert", &untrusted]).0);
+}
+
+#[test]
+fn tool_with_cacert_refuses_a_certificate_for_another_host() {
+    let authority = Authority::new();
+    authority.sign_with("node", |params| params.subject_alt_names.truncate(1));
+    let (_server, port) = authority.start(&shoal(), &["--tls-auth-clients", "no"]);
+    let (address, ca) = (format!("127.0.0.1:{port}"), authority.path("ca", "crt"));
+    let ping = ["ping", &address, "--tls", "--cacert", &ca];
+    let (succeeded, output) = run_shoal(&ping);
+    assert!(
+        !succeeded && output.contains("--no-verify-hostname"),
+        "{output}"
+    );
+    assert!(run_shoal(&[&ping[..], &["--no-verify-hostname"]].concat()).0);
+    // The flag does not apply to the system's CAs, which sign for anyone.
+    let ping = ["ping", &address, "--tls", "--no-verify-hostname"];
+    let result = crate::harness::run_shoal_with(&ping, &[("SSL_CERT_FILE", &ca)]);
+    crate::harness::expect_failure(result, "not valid for name");
+}
+
+#[test]
+fn large_reply_after_close_notify_is_complete() {
+    let authority = Authority::new();
+    for threads in ["1", "3"] {
+        let (server, port) = authority.start(&shoal(), &["--io-threads", threads]);
+        server.text(&["SETRANGE", "large", "20000000", "v"]);
+        let mut stream = authority.client(Some("node")).connect(port);
+        stream.write_all(b"GET large\r\n").unwrap();
+        stream.conn.send_close_notify();
+        stream.flush().unwrap();
+        let mut reply = Vec::new();
+        stream.read_to_end(&mut reply).unwrap();
+        assert!(reply.ends_with(b"v\r\n"), "{} bytes", reply.len());
+    }
 }

@@ -41,10 +41,13 @@ pub(crate) struct Login {
     /// Connect with TLS.
     #[arg(long)]
     tls: bool,
-    /// CA certificates for verifying the nodes [default: those of the system, in which case a
-    /// node's certificate must also match its host name].
+    /// CA certificates for verifying the nodes [default: those of the system].
     #[arg(long, value_name = "FILE")]
     cacert: Option<String>,
+    /// Accept a certificate of the given CA for any host. Otherwise it must be valid for the node's
+    /// address, or for the first host on the command line.
+    #[arg(long)]
+    no_verify_hostname: bool,
     /// Client certificate, for nodes that require one.
     #[arg(long, value_name = "FILE", requires = "key")]
     cert: Option<String>,
@@ -112,6 +115,7 @@ impl SourceLogin {
             .or_else(|| environment(SOURCE_PASSWORD));
         let user = source.user.clone().or(self.from_user.clone());
         let certificates = Login {
+            no_verify_hostname: target.no_verify_hostname,
             cacert: self.from_cacert.clone().or(target.cacert.clone()),
             cert: self.from_cert.clone(),
             key: self.from_key.clone(),
@@ -123,7 +127,9 @@ impl SourceLogin {
             password: password.filter(|password| !password.is_empty()),
             other_passwords: Vec::new(),
             node_logins: Vec::new(),
-            certificates: tls.then(|| certificates.load_certificates()).transpose()?,
+            certificates: tls
+                .then(|| certificates.load_certificates(source))
+                .transpose()?,
             is_source: true,
         })
     }
@@ -248,7 +254,7 @@ impl Login {
             user,
             password: password.map(Into::into).or_else(|| environment(PASSWORD)),
             other_passwords: Vec::new(),
-            certificates: tls.then(|| self.load_certificates()).transpose()?,
+            certificates: tls.then(|| self.load_certificates(endpoint)).transpose()?,
             is_source: false,
         })
     }
@@ -265,7 +271,9 @@ impl Login {
             .into_iter()
             .filter_map(|(name, value)| Some([name, value?.as_str()]));
         let tls = (self.tls || endpoint.tls).then_some("--tls");
-        tls.into_iter().chain(given.flatten()).collect()
+        let any_host = self.no_verify_hostname.then_some("--no-verify-hostname");
+        let flags = tls.into_iter().chain(any_host);
+        flags.chain(given.flatten()).collect()
     }
 
     /// Returns the password from the URL or the options, which override the environment.
@@ -273,7 +281,7 @@ impl Login {
         endpoint.password.as_deref().or(self.password.as_deref())
     }
 
-    fn load_certificates(&self) -> Result<Arc<Certificates>, String> {
+    fn load_certificates(&self, first: &Endpoint) -> Result<Arc<Certificates>, String> {
         let cacert = self.cacert.clone().or_else(system_ca_file);
         if cacert.is_none() {
             return Err("The system has no CA certificates. Specify them with --cacert".into());
@@ -289,7 +297,8 @@ impl Login {
         let files = Files {
             paths: given.collect(),
             // Anyone can obtain a certificate for some host name from the system's CAs.
-            checks_names: self.cacert.is_none(),
+            seed: (!self.no_verify_hostname || self.cacert.is_none())
+                .then(|| first.address.host.clone()),
         };
         Certificates::load(files).map(Arc::new)
     }

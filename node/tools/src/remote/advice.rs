@@ -79,6 +79,9 @@ impl Advice {
     pub(super) fn explain_handshake(&self, reason: &str) -> String {
         match reason {
             _ if is_alert(reason) => self.explain_hang_up(reason),
+            _ if reason.contains("not valid for name") => format!(
+                "{reason}. Connect to a name that the certificate has, or add --no-verify-hostname"
+            ),
             _ if reason.contains("trusted") => {
                 format!("{reason}. Specify the CA with {}cacert", self.prefix())
             }

@@ -19,8 +19,9 @@ pub(super) struct Certificates {
 pub(super) struct Files {
     /// The option of a node that would name each file, and the path.
     pub(super) paths: Vec<(&'static str, String)>,
-    /// Whether a server's certificate must match its host name.
-    pub(super) checks_names: bool,
+    /// The host that the user has named. A server's certificate must be valid for it, or for that
+    /// server's own address. `None` accepts any name.
+    pub(super) seed: Option<String>,
 }
 
 impl Certificates {
@@ -63,9 +64,9 @@ impl Files {
         config
             .update(&Vec::from_iter(options), SetContext::default())
             .map_err(|error| error.to_string())?;
-        match self.checks_names {
-            true => Contexts::connector_checking_names(&config),
-            false => Contexts::connector(&config),
+        match &self.seed {
+            Some(seed) => Contexts::connector_checking_names(&config, seed),
+            None => Contexts::connector(&config),
         }
     }
 }

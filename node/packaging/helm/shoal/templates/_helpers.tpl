@@ -141,10 +141,10 @@ securityContext:
   valueFrom: {secretKeyRef: {name: {{ include "shoal.secretName" (index . 0) | quote }}, key: {{ index . 2 }}}}
 {{- end -}}
 
-{{/* The TLS options of the shoal commands, each after a comma. */}}
+{{/* The TLS options of the shoal commands, each after a comma. Like the nodes, they connect to IP addresses. */}}
 {{- define "shoal.tlsArgs" -}}
 {{- if .Values.tls.existingSecret -}}
-, --tls, --cacert, /tls/ca.crt, --cert, /tls/tls.crt, --key, /tls/tls.key
+, --tls, --cacert, /tls/ca.crt, --cert, /tls/tls.crt, --key, /tls/tls.key, --no-verify-hostname
 {{- end -}}
 {{- end -}}
 
