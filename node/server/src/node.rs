@@ -185,6 +185,7 @@ impl Node {
             // allocated during startup.
             data.refresh_memory(&Probe::default());
             supervisor.ready(data.plane.lock().config().replicaof().is_some());
+            spawn_local(supervisor.extend_stop_timeout(data.clone()));
             spawn_local(options::apply_changes(data.clone(), accepting, changes));
             if let Some(HandleChannels { started, requests }) = handle {
                 spawn_local(shutdown::serve_requests(data.clone(), requests));

@@ -249,3 +249,33 @@ fn info_has_all_redis_fields_in_same_order() {
         assert_eq!(ours, theirs, "{args:?}");
     }
 }
+
+#[test]
+fn long_final_save_extends_the_stop_timeout_of_systemd() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("notify");
+    let systemd = std::os::unix::net::UnixDatagram::bind(&path).unwrap();
+    systemd.set_nonblocking(true).unwrap();
+    let options = "--supervised systemd --rdb-key-save-delay 1000000";
+    let mut command = crate::harness::shoal_command(&words(options));
+    command.env("NOTIFY_SOCKET", &path);
+    let mut server = shoal_testkit::Server::launch(command, &[]);
+    server.wait_until_ready();
+    let mut client = server.client();
+    for key in 0..600 {
+        client.ok(&["SET", &key.to_string(), "value"]);
+    }
+    server.signal("TERM");
+    wait_for("an extension", || {
+        let mut message = [0; 256];
+        systemd.recv(&mut message).is_ok() && message.starts_with(b"EXTEND_TIMEOUT_USEC=")
+    });
+}
+
+#[test]
+fn automatic_budget_is_below_the_memory_of_the_machine() {
+    let server = Server::start(&[]);
+    let mut client = server.client();
+    let machine = client.info_number("total_system_memory");
+    assert!((1..=machine).contains(&client.info_number("maxmemory_rss")));
+}

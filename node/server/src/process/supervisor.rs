@@ -4,10 +4,13 @@ use std::env;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::rc::Rc;
+use std::time::Duration;
 
 use shoal_config::{Config, Supervised};
 use shoal_platform::error_text;
 
+use crate::data::Data;
 use crate::log;
 
 /// The variable that names systemd's socket. A leading `@` denotes an abstract socket.
@@ -81,6 +84,22 @@ impl Supervisor {
     pub(crate) fn awaiting_repair(self) {
         if self == Self::Systemd {
             notify_systemd("STATUS=Not serving because of damaged files. See the log\nREADY=1\n");
+        }
+    }
+
+    /// Keeps systemd from killing the node during a shutdown, whose final save can take longer than
+    /// any `TimeoutStopSec`. Runs until the node stops.
+    pub(crate) async fn extend_stop_timeout(self, data: Rc<Data>) {
+        const INTERVAL: Duration = Duration::from_secs(1);
+        const EXTENSION: Duration = Duration::from_secs(120);
+        if self != Self::Systemd {
+            return;
+        }
+        loop {
+            tokio::time::sleep(INTERVAL).await;
+            if data.plane.lock().is_shutting_down() {
+                notify_systemd(&format!("EXTEND_TIMEOUT_USEC={}\n", EXTENSION.as_micros()));
+            }
         }
     }
 
