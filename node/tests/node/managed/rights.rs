@@ -308,5 +308,8 @@ fn anonymous_client_of_the_sentinel_port_has_no_more_rights_than_on_the_data_por
     ];
     let _node = Node::start(shoal(), &lines);
     let reply = connect(port).text(&words("SENTINEL FAILOVER mymaster"));
-    assert_contains!(reply, "NOPERM The data port allows no anonymous failover");
+    assert_contains!(
+        reply,
+        "NOPERM The data port allows its default user no failover"
+    );
 }

@@ -15,6 +15,7 @@ use crate::data_plane::base::{ClientId, ClientInput, PeerInfo, Rejected};
 use crate::data_plane::clients::node_logins::RESERVED_CONNECTIONS;
 use crate::data_plane::clients::room::SMALL;
 use crate::data_plane::clients::{Flags, key_of, reserve};
+use crate::data_plane::commands::sentinel::inherit_login;
 use crate::data_plane::execution::{process_input, process_inputs, turns};
 use crate::data_plane::gate::Input;
 use crate::data_plane::services::{next_output, note_forwarded, note_written, reconcile_clients};
@@ -71,11 +72,11 @@ impl DataPlane {
     /// Returns [`Rejected`] if `sentinel-port` is not set, `maxclients` is reached, or protected
     /// mode forbids the peer.
     pub fn connect_sentinel(&mut self, now: Now, peer: PeerInfo) -> Result<ClientId, Rejected> {
+        run_call(self, now, inherit_login);
         let Some(sentinel) = &self.sentinel else {
             return Err(Rejected::because("ERR sentinel-port is not set"));
         };
-        // Many deployments have a password for the data and none for Sentinel. Either password
-        // therefore lifts protected mode.
+        // An ACL file may leave this port open on purpose, so either password lifts protected mode.
         let users = sentinel.access.users();
         let has_password =
             users.must_authenticate() || self.registry.access.users().must_authenticate();

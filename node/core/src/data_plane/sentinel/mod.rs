@@ -43,6 +43,9 @@ pub(crate) struct Sentinel {
     /// `sentinel-master-name`.
     name: String,
     pub(crate) access: Access,
+    /// The rules that the `default` user has last taken from the data port, or `None` if this port
+    /// has its own password or ACL file.
+    pub(crate) inherited_login: Option<Vec<Vec<u8>>>,
     pub(crate) pubsub: PubSub,
     stats: info::Stats,
     report: SentinelReport,
@@ -63,10 +66,13 @@ impl Sentinel {
         extra_names: &'static [&'static str],
         seed: u64,
     ) -> Option<Box<Self>> {
+        let has_own_users = config.read(options::SENTINEL_REQUIREPASS).is_some()
+            || config.read(options::SENTINEL_ACLFILE).is_some();
         (config.sentinel_port() != 0).then(|| {
             Box::new(Self {
                 name: config.read(options::SENTINEL_MASTER_NAME),
                 access: Access::for_sentinel_port(config, extra_names, seed),
+                inherited_login: (!has_own_users).then(Vec::new),
                 pubsub: PubSub::default(),
                 stats: info::Stats::default(),
                 report: SentinelReport::default(),

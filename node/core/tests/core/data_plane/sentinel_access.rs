@@ -123,7 +123,12 @@ fn sentinel_port_is_closed_until_a_valid_acl_file_is_loaded() {
 
 #[test]
 fn anonymous_sentinel_client_cannot_administer_a_node_whose_data_has_a_password() {
-    let mut rig = Rig::cluster(whole_cluster(), &format!("{CONF}requirepass data\n"));
+    let conf = format!("{CONF}requirepass data\nsentinel-aclfile /empty.acl\n");
+    let mut rig = Rig::cluster(whole_cluster(), &conf);
+    assert_eq!(
+        rig.plane.load_sentinel_acl_users(|_| Ok(Vec::new())),
+        Ok(())
+    );
     let client = connect(&mut rig);
     for command in [
         "SENTINEL FAILOVER mymaster",
@@ -201,4 +206,22 @@ fn sentinel_commands_without_an_equivalent_are_refused_with_a_reason() {
         rig.expect_contains(client, command, "supported on the Sentinel port. ");
     }
     rig.expect_contains(client, "ACL SAVE", "sentinel-aclfile");
+}
+
+#[test]
+fn port_without_users_of_its_own_follows_the_password_of_the_data_port() {
+    let mut rig = Rig::cluster(whole_cluster(), &format!("{CONF}requirepass old\n"));
+    let (data, early) = (rig.client(), connect(&mut rig));
+    rig.expect_prefix(early, "SENTINEL MYID", "-NOAUTH");
+    rig.expect(early, "AUTH old", "+OK\r\n");
+    rig.expect_prefix(early, "CLIENT LIST", "$");
+    rig.ask_all(data, &["AUTH old", "ACL SETUSER default resetpass >new"]);
+    rig.ask(early, "ACL SETUSER late on nopass +@all");
+    assert!(rig.closed.contains(&early));
+    let late = connect(&mut rig);
+    rig.expect_prefix(late, "AUTH old", "-WRONGPASS");
+    rig.expect_prefix(late, "AUTH late any", "-WRONGPASS");
+    rig.expect(late, "AUTH new", "+OK\r\n");
+    rig.ask(data, "ACL SETUSER default -cluster");
+    rig.expect_prefix(late, "SENTINEL FAILOVER mymaster", "-NOPERM");
 }

@@ -32,6 +32,10 @@ sync-read-lease {{ . }}
 {{- if .Values.sentinel.enabled }}
 sentinel-port 26379
 sentinel-master-name {{ .Values.sentinel.masterName }}
+{{- if not .Values.sentinel.requirePassword }}
+# An empty ACL file leaves the port open.
+sentinel-aclfile /dev/null
+{{- end }}
 {{- end }}
 {{- if .Values.tls.existingSecret }}
 port 0

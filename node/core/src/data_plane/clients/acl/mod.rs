@@ -7,6 +7,7 @@
 pub(crate) mod commands;
 mod effects;
 mod file;
+mod inherited;
 mod permissions;
 mod reply;
 mod rollback;

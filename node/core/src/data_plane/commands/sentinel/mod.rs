@@ -28,6 +28,10 @@ pub(crate) fn execute(plane: &mut DataPlane, client: ClientId, args: Args<'_>) -
             .refuse_cross_protocol(client, &mut plane.outbox);
         return Flow::Stop.into();
     }
+    inherit_login(plane);
+    if plane.clients.flags_of(client).contains(Flags::CLOSING) {
+        return Flow::Stop.into();
+    }
     let spec = match resolve_with(args, table::lookup) {
         Ok(spec) => spec,
         Err(error) => {
@@ -59,6 +63,21 @@ pub(crate) fn execute(plane: &mut DataPlane, client: ClientId, args: Args<'_>) -
         });
     }
     outcome
+}
+
+/// Gives the port the data port's current password, unless it has users of its own.
+pub(crate) fn inherit_login(plane: &mut DataPlane) {
+    let Some(sentinel) = &mut plane.sentinel else {
+        return;
+    };
+    let Some(inherited) = &mut sentinel.inherited_login else {
+        return;
+    };
+    let current = plane.registry.access.default_login();
+    if *inherited != current {
+        (sentinel.access).set_default_login(&current, &mut plane.clients, &mut plane.outbox);
+        *inherited = current;
+    }
 }
 
 fn event_of(plane: &DataPlane, call: &Call<'_>) -> Event {
@@ -152,25 +171,29 @@ fn check(plane: &mut DataPlane, call: &Call<'_>) -> Result<(), String> {
     Ok(())
 }
 
-/// Many deployments protect the data and have no password for Sentinel. An anonymous client must then
-/// neither cause a failover nor create a user that could.
+/// Keeps this port from being a way around the data port's protection. A client without a password,
+/// or with that of the data port, must neither cause a failover that the data port would refuse,
+/// nor create a user that could.
 fn check_anonymous(plane: &DataPlane, call: &Call<'_>) -> Result<(), String> {
     let (users, session) = (
         plane.registry.access.users(),
         plane.clients.get(call.client),
     );
-    if !is_privileged(call.spec) || session.is_some_and(|it| !it.user.accepts_any_password()) {
+    let has_password = session.is_some_and(|it| !it.user.accepts_any_password());
+    let is_inherited = session.is_some_and(|session| session.user.name() == b"default")
+        && (plane.sentinel.as_ref()).is_some_and(|port| port.inherited_login.is_some());
+    if !is_privileged(call.spec) || has_password && !is_inherited {
         return Ok(());
     }
-    let reason = if users.must_authenticate() {
+    let reason = if users.must_authenticate() && !has_password {
         "has a password, so {} needs one too"
     } else if !may_run(users.default_user(), "cluster|failover") {
-        "allows no anonymous failover, so {} needs a password"
+        "allows its default user no failover, so {} needs another password"
     } else if plane.clients.refusal_for(Flags::empty()).is_some()
         || plane.registry.access.login_refusal().is_some()
     {
         // The shared settings may have a password that this node has yet to receive.
-        "does not serve clients yet, so {} needs a password"
+        "does not serve clients yet, so {} needs a password of this port"
     } else {
         return Ok(());
     };
