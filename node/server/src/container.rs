@@ -8,12 +8,26 @@ use std::path::Path;
 use shoal_config::Config;
 use shoal_keyspace::KeyspaceConfig;
 
+use crate::process::usage;
 use crate::{ProcessControl, context, stats};
 
 /// Returns the limit for `maxmemory-rss auto`. An embedded node has none, because it shares the
 /// container with its program.
 pub(crate) fn budget() -> Option<u64> {
-    context::controls(ProcessControl::ALLOCATOR).then(own_limit)?
+    let limit = context::controls(ProcessControl::ALLOCATOR).then(own_limit)??;
+    // A limit above the machine's memory restricts nothing.
+    usage::system_memory()
+        .is_none_or(|machine| limit <= machine)
+        .then_some(limit)
+}
+
+/// Returns the limit for `maxmemory-rss auto` outside a container. An embedded node has none.
+pub(crate) fn machine_share() -> Option<u64> {
+    /// The kernel and the system's services keep a tenth of the memory, and at least this much.
+    const SYSTEM_BYTES_MIN: u64 = 256 << 20;
+    let machine = context::controls(ProcessControl::ALLOCATOR).then(usage::system_memory)??;
+    let for_system = (machine / 10).max(SYSTEM_BYTES_MIN).min(machine / 2);
+    Some(machine - for_system)
 }
 
 /// Checks that there is enough memory to create `cluster-databases` empty databases. They must fit

@@ -394,6 +394,7 @@ fn data_plane(config: &Config, extensions: Extensions, clock: Clock) -> Result<D
         plane.set_memory_gauge(gauge);
     }
     plane.set_container_memory(container::budget());
+    plane.set_machine_share(container::machine_share());
     let mut secret = [0; 32];
     if getrandom::fill(&mut secret).is_ok() {
         plane.set_secret(secret);

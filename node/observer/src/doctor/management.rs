@@ -34,7 +34,7 @@ pub(super) fn unmanaged_members(cluster: &ClusterView, _: Instant, findings: &mu
     }
 }
 
-/// Warns of managed nodes without a memory limit, as `maxmemory-rss auto` outside a container leaves them.
+/// Warns of managed nodes without a memory limit, such as those with `maxmemory-rss 0`.
 pub(super) fn unlimited_memory(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
     let unlimited = responsive(cluster).filter(|(id, it)| {
         it.management.is_some() && it.inspection.lacks_memory_limit && !cluster.is_arbiter(*id)

@@ -143,6 +143,18 @@ impl DataPlane {
         self.dataset.budget.set_gauge(gauge);
     }
 
+    /// Sets the limit in bytes that `maxmemory-rss auto` stands for while there is no
+    /// [container limit](Self::set_container_memory). There is none by default.
+    pub fn set_machine_share(&mut self, limit: Option<u64>) {
+        self.dataset.budget.machine_share = limit;
+        let before = self.dataset.budget.size();
+        configure_components(self);
+        if self.dataset.budget.size() != before {
+            budget::warn_about_limits(self);
+        }
+        reconcile_clients(self);
+    }
+
     /// Sets the limit in bytes that `maxmemory-rss auto` stands for. There is none by default.
     pub fn set_container_memory(&mut self, limit: Option<u64>) {
         if self.dataset.budget.set_container(limit) {

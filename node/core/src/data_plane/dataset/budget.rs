@@ -85,6 +85,8 @@ pub(crate) struct Budget {
     pub(crate) pool: Pool,
     gauge: Option<Box<dyn MemoryGauge + Send>>,
     container: Option<u64>,
+    /// The bytes of the machine's memory that `auto` stands for without a container.
+    pub(crate) machine_share: Option<u64>,
     /// The budget in bytes, or zero for none.
     size: u64,
     /// The bytes that `repl-backlog-size auto` adds to the backlog, and so to the data limit.
@@ -134,13 +136,14 @@ impl Budget {
 
     pub(crate) fn reconfigure(&mut self, config: &Config) {
         let size = config.read(options::MAXMEMORY_RSS).or(self.container);
-        let size = size.unwrap_or(0);
+        let size = size.or(self.machine_share).unwrap_or(0);
         self.extra_backlog = extra_backlog(config, size);
         if size != self.size {
             *self = Self {
                 pool: core::mem::take(&mut self.pool),
                 gauge: self.gauge.take(),
                 container: self.container,
+                machine_share: self.machine_share,
                 size,
                 extra_backlog: self.extra_backlog,
                 ..Self::default()
