@@ -216,13 +216,16 @@ impl Data {
         })
     }
 
-    /// Reports the end of a client's input. Returns whether to close the connection now. Otherwise
-    /// the data plane closes it after the remaining requests.
-    pub(crate) fn end_input(self: &Rc<Self>, client: ClientId) -> bool {
+    /// Reports the end of a client's input. Returns how to close the connection, or `None` if the
+    /// data plane closes it after the remaining requests and replies.
+    pub(crate) fn end_input(self: &Rc<Self>, client: ClientId) -> Option<Close> {
         let now = self.clock.now();
         self.call(|plane| {
             plane.handle_end_of_input(now, client);
-            !plane.has_delayed_requests(client)
+            (!plane.has_delayed_requests(client)).then(|| match plane.drops_last_output(client) {
+                true => Close::Now,
+                false => Close::AfterOutput,
+            })
         })
     }
 

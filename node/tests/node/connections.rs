@@ -47,8 +47,8 @@ fn simultaneous_requests_and_half_closes_all_get_replies() {
 }
 
 #[test]
-fn memory_budget_does_not_shorten_the_last_reply_of_a_half_closed_client() {
-    let value = "v".repeat(500_000);
+fn half_closed_client_gets_a_reply_that_exceeds_its_socket_buffers() {
+    let value = "v".repeat(20_000_000);
     for server in servers() {
         let mut observer = server.client();
         observer.ok(&["CONFIG", "SET", "maxmemory-rss", "1gb"]);
@@ -58,8 +58,12 @@ fn memory_budget_does_not_shorten_the_last_reply_of_a_half_closed_client() {
         client.send(&request(&["GET", "large"]));
         observer.wait_for_text(&["CLIENT", "LIST"], "cmd=get");
         socket.shutdown(Shutdown::Write).unwrap();
-        observer.wait_for_text(&["INFO", "clients"], "connected_clients:1\r");
+        // The flag `c` marks a client that is closed after its reply.
+        observer.wait_until(&["CLIENT", "LIST"], |list| {
+            list.contains("flags=c") || !list.contains("cmd=get")
+        });
         assert!(client.receive().as_bytes() == Some(value.as_bytes()));
+        observer.wait_for_text(&["INFO", "clients"], "connected_clients:1\r");
     }
 }
 

@@ -7,7 +7,7 @@ use std::task::Poll;
 use shoal_core::{ClientId, DataPlane};
 use tokio::task::coop::unconstrained;
 
-use super::{Close, Outputs, split_at_disconnects};
+use super::{Outputs, split_at_disconnects};
 use crate::data::Data;
 
 /// Serves the data thread's clients until the node stops.
@@ -36,9 +36,9 @@ pub(crate) fn serve_ready(data: &Rc<Data>) {
         for (inputs, ended) in split_at_disconnects(batch.inputs()) {
             data.execute(batch.buffer(), inputs);
             if let Some(client) = ended
-                && data.end_input(client)
+                && let Some(close) = data.end_input(client)
             {
-                connections.borrow_mut().close(client, Close::Now);
+                connections.borrow_mut().close(client, close);
             }
             write(data);
         }

@@ -418,13 +418,13 @@ impl IoThreads {
     }
 
     /// Handles a client's EOF: sends the pending output and closes the connection.
-    fn handle_disconnect(&mut self, client: ClientId) {
+    fn handle_disconnect(&mut self, client: ClientId, close: Close) {
         // Cancel any pending migration of the connection to another thread. The migration would
         // never complete, because an I/O thread does not hand over a disconnected client.
         if let Some(remote) = self.clients.get_mut(client) {
             remote.moves_to = None;
         }
-        self.close(client, Close::Now);
+        self.close(client, close);
     }
 
     /// Sends the collected client output to the I/O threads.
@@ -541,10 +541,12 @@ fn execute(data: &Rc<Data>, thread: usize, mut batch: Batch) {
                 plane.with_prepared(buffer, prepared, execute);
             });
         }
-        if let Some(client) = closed
-            && (pool.borrow().is_closed(client) || data.end_input(client))
-        {
-            pool.borrow_mut().handle_disconnect(client);
+        let Some(client) = closed else {
+            continue;
+        };
+        let is_closed = pool.borrow().is_closed(client);
+        if let Some(close) = (is_closed.then_some(Close::Now)).or_else(|| data.end_input(client)) {
+            pool.borrow_mut().handle_disconnect(client, close);
             collect(data);
         }
     }

@@ -204,14 +204,21 @@ impl DataPlane {
     }
 
     /// Returns whether requests of a client are still waiting after [`Self::handle_end_of_input`],
-    /// for example for memory or the disk, or their replies for an fsync or a commit. The
-    /// requests run in any case. To deliver the replies, keep the connection open until
+    /// for example for memory or the disk, or their replies for an fsync, a commit or the socket.
+    /// The requests run in any case. To deliver the replies, keep the connection open until
     /// [`DataEvent::Close`].
     #[must_use]
     pub fn has_delayed_requests(&self, client: ClientId) -> bool {
         let flags = self.clients.flags_of(client);
         flags.contains(Flags::INPUT_ENDED)
             && (!flags.contains(Flags::CLOSING) || self.clients.has_last_replies(client))
+    }
+
+    /// Returns whether to close a client without [delayed requests](Self::has_delayed_requests) at
+    /// once. Otherwise the driver first sends the bytes that it has buffered, as for TLS.
+    #[must_use]
+    pub fn drops_last_output(&self, client: ClientId) -> bool {
+        self.clients.drops_last_output(client)
     }
 
     /// Lets a driver read the rest of a large argument from a client's socket directly into the

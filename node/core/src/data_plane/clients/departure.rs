@@ -75,15 +75,15 @@ impl Clients {
         true
     }
 
-    /// Closes a client without further requests once its replies have passed the barrier. Does
-    /// nothing if none are withheld, or if it may not stay. Returns whether it stays.
+    /// Closes a client without further requests once its replies have been written. Does nothing
+    /// if it has none, or if it may not stay. Returns whether it stays.
     pub(crate) fn close_after_barrier(
         &mut self,
         client: ClientId,
         clients_max: usize,
         outbox: &mut Outbox,
     ) -> bool {
-        if !self.withholds_output(client) || !self.has_last_replies(client) {
+        if !self.has_last_replies(client) {
             return false;
         }
         let has_ended = |it: &Session| it.flags.contains(Flags::INPUT_ENDED);
@@ -103,6 +103,12 @@ impl Clients {
             !(session.flags).intersects(RECONNECTING | Flags::DISCARD_OUTPUT)
                 && session.limited_output_len() > 0
         })
+    }
+
+    /// Returns whether the end of a client's input cuts off output that it has not received.
+    pub(crate) fn drops_last_output(&self, client: ClientId) -> bool {
+        self.has_last_replies(client)
+            || (self.flags_of(client)).intersects(RECONNECTING | Flags::DISCARD_OUTPUT)
     }
 
     fn take_half_of_free_connections(
