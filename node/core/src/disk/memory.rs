@@ -156,6 +156,7 @@ impl MemoryDisk {
             DiskOperation::Remove { path } | DiskOperation::Discard { path } => {
                 self.names.remove(&path);
             }
+            DiskOperation::SyncDirectoryOf { .. } => self.synced_names.clone_from(&self.names),
             DiskOperation::Truncate { path, len } => {
                 let inode = self.inode(&path)?;
                 let content = self.contents.get_mut(&inode).ok_or_else(not_found)?;

@@ -121,6 +121,11 @@ pub enum DiskOperation {
         /// The path of the file.
         path: String,
     },
+    /// Syncs the directory that contains a path, which makes the removal of that file durable.
+    SyncDirectoryOf {
+        /// The path of the file, which need not exist.
+        path: String,
+    },
     /// Creates a directory, unless it exists.
     MakeDirectory {
         /// The path of the directory.

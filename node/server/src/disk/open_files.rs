@@ -102,6 +102,7 @@ fn execute_without_opening(operation: DiskOperation) -> io::Result<DiskDone> {
             sync_directory_of(Path::new(&to))?;
         }
         DiskOperation::Remove { path } => remove(&path)?,
+        DiskOperation::SyncDirectoryOf { path } => sync_directory_of(Path::new(&path))?,
         DiskOperation::Discard { path } => {
             // Ignore a failure. Evicting in steps only avoids a long stall when the file is removed.
             #[cfg(target_os = "linux")]

@@ -31,6 +31,8 @@ pub(crate) enum DiskPurpose {
     Snapshot { file: FileKey, step: SnapshotStep },
     /// The last step in creating the file that marks disputed data.
     DisputeFile,
+    /// The last operation before the reply to a `CLUSTER RESET`.
+    Reset(Ticket),
     /// The search for set-aside files.
     SetAsideList,
     /// The rename that sets the RDB file aside.

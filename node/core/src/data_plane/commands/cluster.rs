@@ -300,6 +300,11 @@ pub(crate) fn ask_control_for(
     if matches!(request, ClusterRequest::Reset { .. }) && clears_file {
         plane.persistence.pending_reset = Some(ticket);
     }
+    // The manager needs no durable result, and a transaction would hold up the save.
+    let is_exempt = (plane.clients.flags_of(client)).intersects(Flags::MANAGER | Flags::EXECUTING);
+    if matches!(request, ClusterRequest::Reset { .. }) && !is_exempt {
+        plane.persistence.requested_resets.push(ticket);
+    }
     // The manager of a forgotten node deletes the keys after the reset. With synchronous
     // replication, the node accepts no write before it.
     let ignores_keys = matches!(request, ClusterRequest::Reset { hard: true })

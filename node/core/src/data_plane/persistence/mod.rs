@@ -44,6 +44,10 @@ pub(crate) struct Persistence {
     used_rdb_files: Vec<String>,
     /// The ticket of a pending `CLUSTER RESET` on this primary.
     pub(crate) pending_reset: Option<Ticket>,
+    /// The tickets of clients' `CLUSTER RESET` requests that the control plane has yet to answer.
+    pub(crate) requested_resets: Vec<Ticket>,
+    /// The tickets of successful resets whose replies wait for a save.
+    pub(crate) unanswered_resets: Vec<Ticket>,
     pub(crate) shutdown: Shutdown,
     /// The number of changes to the dataset since the last snapshot.
     pub(crate) dirty: u64,
@@ -62,6 +66,8 @@ impl Persistence {
             save_pause: SavePause::Off,
             used_rdb_files: Vec::new(),
             pending_reset: None,
+            requested_resets: Vec::new(),
+            unanswered_resets: Vec::new(),
             shutdown: Shutdown::default(),
             dirty: 0,
         }

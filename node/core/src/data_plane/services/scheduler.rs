@@ -255,6 +255,7 @@ pub(super) fn remove_sync_file(plane: &mut DataPlane, path: String, lane: Lane, 
 /// Starts the next waiting snapshot. Queued saves come first, then an AOF rewrite, and then a
 /// full resync.
 pub(crate) fn begin_next_job(plane: &mut DataPlane) {
+    answer_resets(plane);
     if must_wait(plane) {
         return;
     }
@@ -368,6 +369,18 @@ pub(crate) fn save_reset(plane: &mut DataPlane) {
     if plane.env.settings.saving.points.is_empty() && !plane.persistence.set_aside.needs_rdb_file()
     {
         remove_rdb_file(plane);
+    }
+}
+
+/// Answers the successful `CLUSTER RESET` requests once the RDB file is durably replaced or deleted.
+pub(crate) fn answer_resets(plane: &mut DataPlane) {
+    if plane.persistence.snapshots.is_saving_flush() {
+        return;
+    }
+    for ticket in core::mem::take(&mut plane.persistence.unanswered_resets) {
+        let path = rdb_path(&plane.env.config);
+        let sync = DiskOperation::SyncDirectoryOf { path };
+        (plane.outbox).submit_disk_op(Lane::Snapshot, sync, DiskPurpose::Reset(ticket));
     }
 }
 

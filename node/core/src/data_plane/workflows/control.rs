@@ -254,7 +254,14 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
             if *pause == SavePause::Leaving(ticket) && !plane.replication.lineage.is_foreign {
                 pause.end_leaving();
             }
-            plane.outbox.answer(ticket, reply);
+            let requested = &mut plane.persistence.requested_resets;
+            let is_reset = requested.extract_if(.., |own| *own == ticket).count() > 0;
+            if is_reset && reply.starts_with(b"+") {
+                plane.persistence.unanswered_resets.push(ticket);
+                scheduler::answer_resets(plane);
+            } else {
+                plane.outbox.answer(ticket, reply);
+            }
         }
         ToData::TellSlotChange { ticket, args } => {
             SlotReplicator::of(plane).replicate(ticket, args)

@@ -56,6 +56,7 @@ pub(super) fn apply_disk_result(plane: &mut DataPlane, purpose: DiskPurpose, ans
                 scheduler::snapshot_ended(plane, ended);
             }
         }
+        DiskPurpose::Reset(ticket) => plane.outbox.answer(ticket, "+OK\r\n"),
         DiskPurpose::SetAsideList => {
             let is_first = plane.persistence.dispute_file.is_searching();
             super::comparison::restore_dispute(plane, &result);

@@ -348,3 +348,31 @@ fn cluster_slots_reply_requested_before_an_option_changed_is_not_reused() {
     answer(&mut rig, &call, b"*1\r\n:1\r\n");
     answer_slots(&mut rig, other, "*1\r\n:2\r\n");
 }
+
+#[test]
+fn reset_replies_only_after_the_old_snapshot_is_gone() {
+    for save in ["save \"\"", "save 3600 1"] {
+        let (mut rig, [client]) = Rig::cluster(whole_cluster(), save).with_clients();
+        rig.ask_all(client, &["SET former-key 1", "SAVE"]);
+        rig.advance_ms(100);
+        rig.ask_all(client, &["DEL former-key"]);
+        rig.read(client);
+        rig.messages();
+        rig.disk_stalls = true;
+        rig.ask(client, "CLUSTER RESET");
+        let ticket = only_call(&mut rig).ticket();
+        let reply = "+OK\r\n".into();
+        rig.control(ToData::AdminReply { ticket, reply });
+        rig.expect_output(client, "");
+        while rig.read(client).is_empty() {
+            assert!(rig.disk_step(), "the reply is missing");
+            rig.drain();
+        }
+        rig.disk.crash();
+        let file = rig.disk.file("dump.rdb").unwrap_or_default();
+        assert!(
+            !String::from_utf8_lossy(file).contains("former-key"),
+            "{save}"
+        );
+    }
+}

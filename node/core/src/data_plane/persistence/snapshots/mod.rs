@@ -296,6 +296,12 @@ impl Snapshots {
         all.any(|purpose| purpose.is_background())
     }
 
+    /// Returns whether the save that follows a flush is running or queued.
+    pub(crate) fn is_saving_flush(&self) -> bool {
+        let is_running = (self.job.as_ref()).is_some_and(|job| job.purpose == Purpose::Flush);
+        is_running || self.queue.contains(&Purpose::Flush)
+    }
+
     /// Returns the start time of the running background snapshot, if any.
     pub(crate) fn background_since(&self) -> Option<Now> {
         let job = self.job.as_ref()?;
