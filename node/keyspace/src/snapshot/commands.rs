@@ -27,6 +27,11 @@ impl CommandWriter {
             .extend_from_slice(format!("#TS:{seconds}\r\n").as_bytes());
     }
 
+    /// Writes complete annotation lines.
+    pub fn annotations(&mut self, lines: &[u8]) {
+        self.out.extend_from_slice(lines);
+    }
+
     /// Writes an arbitrary command, such as `FUNCTION LOAD`.
     pub fn command(&mut self, args: &[&[u8]]) {
         shoal_resp::write_command(&mut self.out, args);

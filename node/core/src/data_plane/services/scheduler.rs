@@ -147,7 +147,7 @@ pub(crate) fn rdb_writer(plane: &DataPlane, purpose: Purpose) -> Writer {
     header.rdb(purpose, &plane.env.settings.saving)
 }
 
-fn snapshot_header(plane: &DataPlane) -> Header<'_> {
+pub(crate) fn snapshot_header(plane: &DataPlane) -> Header<'_> {
     Header {
         databases: *plane.env.view.databases(),
         is_from_cluster: plane.env.settings.cluster_enabled,

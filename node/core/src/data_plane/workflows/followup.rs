@@ -117,7 +117,8 @@ pub(super) fn apply_followup(plane: &mut DataPlane, followup: Followup) {
                 sync.restore_incarnation(loaded, &mut plane.outbox);
             }
             let empty = scheduler::rdb_writer(plane, Purpose::Rewrite).finish();
-            plane.persistence.aof.open(empty, &mut plane.outbox);
+            let losses = scheduler::snapshot_header(plane).loss_records();
+            plane.persistence.aof.open(empty, losses, &mut plane.outbox);
         }
         Followup::BeginService { empty } => {
             if empty {

@@ -342,6 +342,9 @@ pub(super) fn begin_service(plane: &mut DataPlane, loader: Option<Box<RdbLoader>
     let stored = (loader.as_ref()).map_or(aof.empty_start, |it| it.metadata.empty_start);
     let lineage = &mut plane.replication.lineage;
     lineage.empty_start = lineage.empty_start.or(stored);
+    if let Some(time) = aof.imported_empty_start {
+        (plane.resharding.slot_migrations).restore_empty_start(plane.outbox.now, time);
+    }
     let has_lost_aof = plane.persistence.provenance.has_lost_aof;
     if let Some(upstream) = &mut plane.replication.upstream {
         upstream.has_lost_aof = has_lost_aof;

@@ -7,6 +7,9 @@
 //! #SETTLED:<offset>           no ordinary failover loses the writes up to this offset
 //! #DIVERGED                   no position in this AOF is valid, and it proves no claim
 //! #SKIPPED                    the AOF lacks a write, so its positions only show how new it is
+//! #EMPTY-START:<time>         in a base of commands: the AUX fields of the same names, and the
+//! #IMPORTED-EMPTY-START:<time>  empty start in the journal of migrations
+//! #LOST-AOF:<offset>
 //! ```
 //!
 //! A position follows each batch of commands. The distance is the number of bytes since the end of
@@ -26,7 +29,32 @@ const POSITION: &str = "#REPL:";
 const SETTLED: &str = "#SETTLED:";
 const DIVERGED: &str = "#DIVERGED";
 const SKIPPED: &str = "#SKIPPED";
+const EMPTY_START: &str = "#EMPTY-START:";
+const IMPORTED_EMPTY_START: &str = "#IMPORTED-EMPTY-START:";
+const LOST_AOF: &str = "#LOST-AOF:";
 const CHECKSUM: &[u8] = b"#CRC:";
+
+/// The records of lost data in a base file of commands, which has no AUX fields.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LossRecords {
+    pub(crate) empty_start: Option<UnixMillis>,
+    pub(crate) imported_empty_start: Option<UnixMillis>,
+    /// The offset of the data, if it has replaced a lost AOF.
+    pub(crate) lost_aof: Option<ReplOffset>,
+}
+
+impl LossRecords {
+    pub(crate) fn to_annotations(self) -> Vec<u8> {
+        let time = |name: &str, UnixMillis(time)| format!("{name}{time}\r\n");
+        let lines = [
+            self.empty_start.map(|start| time(EMPTY_START, start)),
+            (self.imported_empty_start).map(|start| time(IMPORTED_EMPTY_START, start)),
+            self.lost_aof
+                .map(|offset| format!("{LOST_AOF}{offset}\r\n")),
+        ];
+        String::from_iter(lines.into_iter().flatten()).into_bytes()
+    }
+}
 
 /// Appends the annotations to one file.
 #[derive(Debug, Default)]
@@ -133,6 +161,10 @@ pub(crate) struct PositionReader {
     pub(crate) has_lost_aof: bool,
     /// The empty start that the base file records.
     pub(crate) empty_start: Option<UnixMillis>,
+    /// The imported empty start that a base file of commands records.
+    pub(crate) imported_empty_start: Option<UnixMillis>,
+    /// The offset at which a base file of commands has replaced a lost AOF.
+    lost_aof_offset: Option<ReplOffset>,
 }
 
 impl PositionReader {
@@ -154,6 +186,13 @@ impl PositionReader {
             if let Some(Ok(offset)) = text.strip_prefix(SETTLED).map(str::parse) {
                 self.ancestry.settled = offset;
             }
+            let time = |name: &str| text.strip_prefix(name)?.parse().ok().map(UnixMillis);
+            self.empty_start = time(EMPTY_START).or(self.empty_start);
+            self.imported_empty_start = time(IMPORTED_EMPTY_START).or(self.imported_empty_start);
+            if let Some(Ok(offset)) = text.strip_prefix(LOST_AOF).map(str::parse) {
+                self.has_lost_aof = true;
+                self.lost_aof_offset = Some(offset);
+            }
             self.is_diverged |= text == DIVERGED;
             self.has_skipped_data |= text == SKIPPED;
             self.tail_len += line.len() as u64 + 2;
@@ -165,7 +204,7 @@ impl PositionReader {
             self.follows_checksum = true;
             return;
         }
-        let earlier = self.last.offset();
+        let earlier = self.last.offset().or(self.lost_aof_offset);
         self.last = match position.parse() {
             Ok(offset) => self.last.at(offset),
             Err(_) => ReplPosition::parse(position).unwrap_or_default(),

@@ -45,6 +45,7 @@ use files::Files;
 use rewrite::Rewrite;
 use start::{AofLoad, Outcome, Progress, Reason};
 
+pub(crate) use annotations::LossRecords;
 pub(crate) use loader::{AofItem, AofLoadError, AofLoader, AofOutcome};
 
 const NOT_LOADED: &str = "ERR Error trying to load the AOF files, check server logs.";
@@ -845,7 +846,7 @@ impl Aof {
 
     /// Opens the AOF for appending. If there are no files, creates an empty base file and an
     /// incremental file. `empty` is an RDB snapshot without keys.
-    pub(crate) fn open(&mut self, empty: Vec<u8>, outbox: &mut Outbox) {
+    pub(crate) fn open(&mut self, empty: Vec<u8>, losses: LossRecords, outbox: &mut Outbox) {
         let files = &mut self.files;
         let mut manifest = files.manifest().clone();
         let mut steps = vec![files.directory_step()];
@@ -859,6 +860,7 @@ impl Aof {
                     if files.options().timestamps {
                         write_timestamp(&mut bytes, outbox.now.unix());
                     }
+                    bytes.extend(losses.to_annotations());
                     bytes
                 }
             };

@@ -11,6 +11,7 @@ use super::Purpose;
 use crate::data_plane::base::PersistenceSettings;
 use crate::data_plane::dataset::dialect::DIALECT_AUX;
 use crate::data_plane::persistence::ancestry::{ANCESTRY_AUX, Ancestry};
+use crate::data_plane::persistence::aof::LossRecords;
 use crate::data_plane::persistence::position::{REPLID_AUX, ReplPosition, VERSION_AUX};
 
 /// The name of the AUX field that holds the journal of unfinished atomic slot migrations.
@@ -118,6 +119,15 @@ impl Header<'_> {
         writer
     }
 
+    pub(crate) fn loss_records(&self) -> LossRecords {
+        let offset = self.position.offset().unwrap_or_default();
+        LossRecords {
+            empty_start: self.empty_start,
+            imported_empty_start: self.journal.empty_start(),
+            lost_aof: self.has_lost_aof.then_some(offset),
+        }
+    }
+
     /// Starts an AOF base file in command format instead of RDB format. The returned writer already
     /// contains the function libraries, preceded by a timestamp if `with_time` is set.
     pub(crate) fn commands(&self, with_time: bool) -> CommandWriter {
@@ -125,6 +135,7 @@ impl Header<'_> {
         if with_time {
             writer.timestamp(self.now.unix().secs());
         }
+        writer.annotations(&self.loss_records().to_annotations());
         // An empty start never ends, and would keep older versions of Redis from loading any base.
         let messages = self.journal.messages();
         for message in messages.filter(|message| !matches!(message, Message::EmptyStart(_))) {

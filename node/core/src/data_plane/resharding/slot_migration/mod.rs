@@ -465,6 +465,11 @@ impl SlotMigrations {
         self.clear_empty_start();
     }
 
+    /// Records the imported empty start that an AOF of commands contains.
+    pub(crate) fn restore_empty_start(&mut self, now: Now, time: shoal_slots::UnixMillis) {
+        self.replay(now, &Message::EmptyStart(time));
+    }
+
     /// Forgets the empty start that has come with imported slots.
     pub(crate) const fn clear_empty_start(&mut self) {
         self.copies.clear_empty_start();
