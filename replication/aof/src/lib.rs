@@ -21,7 +21,7 @@ pub use form::{BaseFormat, FileFormat};
 pub use item::{
     AofEntry, AofError, AofErrorKind, TransactionPosition, TruncatedAof, TruncationKind,
 };
-pub use manifest::{FileInfo, FileKind, Manifest, ManifestError, ManifestErrorKind};
+pub use manifest::{FileInfo, FileKind, Fingerprint, Manifest, ManifestError, ManifestErrorKind};
 pub use names::Names;
 pub use reader::{AofLimits, AofReader};
 pub use writer::{AofWriter, write_timestamp};

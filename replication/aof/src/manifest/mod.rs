@@ -1,6 +1,7 @@
 //! The manifest, which lists the files of a multi-part AOF in order.
 
 mod error;
+mod fingerprint;
 mod parse;
 mod write;
 
@@ -10,6 +11,7 @@ use alloc::vec::Vec;
 use crate::{BaseFormat, Names};
 
 pub use error::{ManifestError, ManifestErrorKind};
+pub use fingerprint::Fingerprint;
 
 /// The role of a file in a multi-part AOF.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -55,6 +57,8 @@ pub struct FileInfo {
 #[derive(Clone, Debug, Default)]
 pub struct Manifest {
     base: Option<FileInfo>,
+    /// The digest of the base file's [`Fingerprint`].
+    base_digest: Option<u64>,
     /// Files that a rewrite has superseded, newest first, which is their order in the manifest.
     history: Vec<FileInfo>,
     /// The incremental files, oldest first.
@@ -116,6 +120,7 @@ impl Manifest {
     /// its manifest entry.
     pub fn adopt(&mut self, names: &Names) -> &FileInfo {
         self.base_seq = 1;
+        self.base_digest = None;
         self.base.insert(FileInfo {
             name: names.file().into(),
             seq: 1,
@@ -130,11 +135,29 @@ impl Manifest {
             self.history.insert(0, old);
         }
         self.base_seq = self.base_seq.saturating_add(1);
+        self.base_digest = None;
         self.base.insert(FileInfo {
             name: names.base(self.base_seq, form),
             seq: self.base_seq,
             kind: FileKind::Base,
         })
+    }
+
+    /// Records the fingerprint of the base file, which [`Self::with_checksums`] writes.
+    pub fn set_base_fingerprint(&mut self, fingerprint: Fingerprint) {
+        self.base_digest = Some(fingerprint.digest());
+    }
+
+    /// Returns whether the manifest has a fingerprint of its base file. Those of Redis have none.
+    #[must_use]
+    pub const fn has_base_fingerprint(&self) -> bool {
+        self.base_digest.is_some()
+    }
+
+    /// Returns whether a file with this fingerprint can be the base file.
+    #[must_use]
+    pub fn matches_base(&self, fingerprint: Fingerprint) -> bool {
+        (self.base_digest).is_none_or(|digest| digest == fingerprint.digest())
     }
 
     /// Appends a new incremental file and returns its name.

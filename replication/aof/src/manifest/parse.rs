@@ -10,7 +10,7 @@ use core::str::FromStr;
 
 use shoal_resp::{Args, Limits, Progress, RequestParser};
 
-use super::write::{CHECKSUM_FIELD, checksum_suffix};
+use super::write::{CHECKSUM_FIELD, FINGERPRINT_FIELD, checksum_suffix};
 use super::{FileInfo, FileKind, Manifest, ManifestError, ManifestErrorKind as Kind};
 
 /// Maximum line length in bytes, including the newline.
@@ -58,12 +58,13 @@ impl Manifest {
         if !line.ends_with(b"\n") || line.contains(&0) {
             return Err(Kind::LineTooLong);
         }
-        let file = read_line(trim(line))?;
+        let (file, digest) = read_line(trim(line))?;
         match file.kind {
             FileKind::Base if self.base.is_some() => return Err(Kind::DuplicateBase),
             FileKind::Base => {
                 self.base_seq = self.base_seq.max(file.seq);
                 self.base = Some(file);
+                self.base_digest = digest;
             }
             FileKind::History => {
                 self.reserve_seq(&file);
@@ -110,7 +111,8 @@ fn trim(line: &[u8]) -> &[u8] {
     line.trim_ascii()
 }
 
-fn read_line(line: &[u8]) -> Result<FileInfo, Kind> {
+/// Returns the file of a line, and the digest of its fingerprint.
+fn read_line(line: &[u8]) -> Result<(FileInfo, Option<u64>), Kind> {
     // Tokenize the line with the parser for inline requests. The leading space keeps that parser
     // from treating a line that starts with `*` as a RESP array.
     let mut request = Vec::with_capacity(line.len() + 2);
@@ -128,7 +130,16 @@ fn read_line(line: &[u8]) -> Result<FileInfo, Kind> {
     if names.any(|name| name == CHECKSUM_FIELD.as_bytes()) && !has_correct_checksum(line) {
         return Err(Kind::Checksum);
     }
-    Ok(file)
+    let mut fields = tokens
+        .iter()
+        .step_by(2)
+        .zip(tokens.iter().skip(1).step_by(2));
+    let field = fields.find(|(name, _)| *name == FINGERPRINT_FIELD.as_bytes());
+    let text = field.and_then(|(_, value)| core::str::from_utf8(value).ok());
+    Ok((
+        file,
+        text.and_then(|text| u64::from_str_radix(text, 16).ok()),
+    ))
 }
 
 fn has_correct_checksum(line: &[u8]) -> bool {

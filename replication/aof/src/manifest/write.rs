@@ -5,11 +5,13 @@ use core::fmt::{self, Display, Formatter, Write};
 
 use shoal_rdb::Crc64;
 
-use super::{FileInfo, Manifest};
+use super::{FileInfo, FileKind, Manifest};
 use crate::checksum::digits;
 
 /// The name of the last field of a line, whose value is the checksum of the other fields.
 pub(super) const CHECKSUM_FIELD: &str = "shoal-crc";
+/// The name of the field with the digest of the base file's fingerprint, in hexadecimal.
+pub(super) const FINGERPRINT_FIELD: &str = "shoal-base";
 
 impl Manifest {
     /// Returns the text of the manifest, with a checksum at the end of each line.
@@ -19,7 +21,10 @@ impl Manifest {
     #[must_use]
     pub fn with_checksums(&self) -> String {
         let line = |file: &FileInfo| {
-            let fields = file.to_string();
+            let mut fields = file.to_string();
+            if let Some(digest) = self.base_digest.filter(|_| file.kind == FileKind::Base) {
+                fields += &alloc::format!(" {FINGERPRINT_FIELD} {digest:016x}");
+            }
             let checksum = checksum_suffix(fields.as_bytes());
             fields + &checksum + "\n"
         };

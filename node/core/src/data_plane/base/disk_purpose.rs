@@ -87,6 +87,8 @@ pub(crate) enum StartStep {
     UnlistedLength,
     /// Getting the length of the file at this index in the manifest.
     Length(usize),
+    /// Reading the end of the base file, to compare it with the manifest's fingerprint.
+    BaseEnd,
     /// Truncating the last file, to remove an incomplete command or transaction.
     Truncate,
 }

@@ -231,10 +231,10 @@ pub(crate) fn snapshot_ended(plane: &mut DataPlane, ended: SnapshotResult) {
             remove_sync_file(plane, path, Lane::Snapshot, text);
         }
         Purpose::SyncByFile(_) => {}
-        Purpose::Rewrite => plane
-            .persistence
-            .aof
-            .snapshot_ended(done, &mut plane.outbox),
+        Purpose::Rewrite => {
+            let written = done.then_some(plane.persistence.snapshots.last_file);
+            (plane.persistence.aof).snapshot_ended(written, &mut plane.outbox);
+        }
     }
     begin_next_job(plane);
 }

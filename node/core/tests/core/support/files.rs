@@ -29,7 +29,7 @@ pub fn aof_text(rig: &Rig, suffix: &str) -> String {
     let lines = text
         .split_inclusive('\n')
         .filter(|line| !line.starts_with("#CRC:"));
-    let lines = lines.map(|line| match line.split_once(" shoal-crc ") {
+    let lines = lines.map(|line| match line.split_once(" shoal-") {
         Some((fields, _)) => format!("{fields}\n"),
         None => line.to_owned(),
     });

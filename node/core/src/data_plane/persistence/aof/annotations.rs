@@ -228,6 +228,11 @@ impl PositionReader {
         self.is_torn = true;
     }
 
+    /// Records that the base file is not the one to which the positions refer.
+    pub(super) const fn handle_replaced_base(&mut self) {
+        self.is_diverged = true;
+    }
+
     /// Records that a key or a command could not be loaded.
     pub(super) const fn handle_skipped_data(&mut self) {
         self.has_skipped_data = true;

@@ -24,7 +24,7 @@ mod unsynced;
 use core::time::Duration;
 
 use bytes::Bytes;
-use shoal_aof::{BaseFormat, write_timestamp};
+use shoal_aof::{BaseFormat, Fingerprint, write_timestamp};
 use shoal_config::AppendOnly;
 use shoal_resp::{ReplyWriter, Version};
 use shoal_slots::{Instant, ReplOffset, UnixMillis};
@@ -688,7 +688,9 @@ impl Aof {
 
     /// Handles the end of the rewrite's snapshot. If it `succeeded`, its file has already been
     /// synced and closed.
-    pub(crate) fn snapshot_ended(&mut self, succeeded: bool, outbox: &mut Outbox) {
+    pub(crate) fn snapshot_ended(&mut self, written: Option<Fingerprint>, outbox: &mut Outbox) {
+        let succeeded = written.is_some();
+        self.rewrite.fingerprint = written.unwrap_or_default();
         let (appender, files) = (&mut self.appender, &mut self.files);
         self.rewrite
             .snapshot_ended(succeeded, appender, files, outbox);
@@ -805,6 +807,9 @@ impl Aof {
                 if start.has_unapplied() {
                     self.loaded.handle_skipped_data();
                 }
+                if start.has_replaced_base() {
+                    self.loaded.handle_replaced_base();
+                }
                 match start.reason() {
                     Reason::Start if start.is_empty() => outbox.then(Followup::LoadSavedSnapshot),
                     Reason::Start => outbox.then(Followup::OpenAof),
@@ -864,6 +869,9 @@ impl Aof {
                     bytes
                 }
             };
+            let mut fingerprint = Fingerprint::default();
+            fingerprint.update(&bytes);
+            manifest.set_base_fingerprint(fingerprint);
             self.appender.note_created_base(bytes.len() as u64);
             steps.extend(files.base_steps(&base, bytes, outbox));
         }

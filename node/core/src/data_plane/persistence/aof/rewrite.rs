@@ -73,6 +73,8 @@ pub(super) struct Rewrite {
     /// Whether the snapshot is complete but cannot become the base file yet, because the manifest
     /// must first list the new incremental file.
     snapshot_complete: bool,
+    /// The fingerprint of the complete snapshot.
+    pub(super) fingerprint: shoal_aof::Fingerprint,
 }
 
 impl Rewrite {
@@ -320,6 +322,7 @@ impl Rewrite {
         let names = files.names();
         let mut manifest = files.manifest().clone();
         let base = manifest.replace_base(names, files.base_form()).name.clone();
+        manifest.set_base_fingerprint(self.fingerprint);
         let (from, to) = (files.working_path(&temp_path), files.path(&base));
         let failed =
             format!("Error trying to rename the temporary AOF base file {temp_path} into {to}");

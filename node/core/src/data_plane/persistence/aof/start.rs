@@ -9,7 +9,8 @@ use core::time::Duration;
 use std::borrow::Cow;
 
 use shoal_aof::{
-    AofErrorKind, Manifest, ManifestError, ManifestErrorKind, TruncatedAof, TruncationKind,
+    AofErrorKind, Fingerprint, Manifest, ManifestError, ManifestErrorKind, TruncatedAof,
+    TruncationKind,
 };
 use shoal_config::read_text;
 use shoal_slots::Now;
@@ -65,6 +66,7 @@ pub(super) struct AofLoad {
     unapplied: u64,
     /// Whether a failure of the current step is due to a corrupt or missing file.
     is_damaged: bool,
+    has_replaced_base: bool,
 }
 
 impl AofLoad {
@@ -83,6 +85,7 @@ impl AofLoad {
             torn: None,
             unapplied: 0,
             is_damaged: false,
+            has_replaced_base: false,
         }
     }
 
@@ -93,6 +96,11 @@ impl AofLoad {
     /// Returns whether the start has failed because a file is corrupt or missing.
     pub(super) fn has_found_damage(&self) -> bool {
         self.is_damaged && self.reason == Reason::Start
+    }
+
+    /// Returns whether the base file differs from the one that the manifest was written for.
+    pub(super) const fn has_replaced_base(&self) -> bool {
+        self.has_replaced_base
     }
 
     /// Returns whether there was no file to load.
@@ -133,6 +141,7 @@ impl AofLoad {
             }
             (StartStep::Manifest, result) => self.take_manifest(result, files, outbox),
             (StartStep::Length(at), result) => self.measured(at, result, files, outbox),
+            (StartStep::BaseEnd, result) => self.base_end_read(result, files, outbox),
             (StartStep::Truncate, result) => self.truncated(result, files, outbox),
             (StartStep::OldFile, Ok(_)) => self.upgrade_legacy_aof(files, outbox),
             (StartStep::MovedFile, Ok(_)) => self.measure(0, files, outbox),
@@ -254,6 +263,16 @@ impl AofLoad {
                     "Error reading the RDB base file {name}, AOF loading aborted"
                 ))
             }
+            Ok(DiskDone::Length { len }) if at == 0 && files.manifest().has_base_fingerprint() => {
+                let read = DiskOperation::Read {
+                    path: files.path(&name),
+                    offset: len.saturating_sub(Fingerprint::END_LEN as u64),
+                    len: Fingerprint::END_LEN,
+                };
+                self.files.push((name, len));
+                submit(read, StartStep::BaseEnd, outbox);
+                Ok(Progress::Waits)
+            }
             Ok(DiskDone::Length { len }) => {
                 self.files.push((name, len));
                 self.measure(at + 1, files, outbox)
@@ -263,6 +282,22 @@ impl AofLoad {
                 "Unable to obtain the AOF file {name} length. stat: {error}"
             )),
         }
+    }
+
+    /// Compares the base file with its fingerprint. Replacing that file is a way to restore data in
+    /// Redis, so a difference does not prevent the start. The load reports a read error.
+    fn base_end_read(&mut self, result: DiskResult, files: &Files, outbox: &mut Outbox) -> Outcome {
+        if let (Ok(DiskDone::Read { bytes }), Some((name, len))) = (result, self.files.first())
+            && !files.manifest().matches_base(Fingerprint::of(*len, &bytes))
+        {
+            self.has_replaced_base = true;
+            let text = format!(
+                "The AOF base file {name} was replaced or changed, so the position of its data in \
+                 the replication stream is unknown"
+            );
+            outbox.log(LogLevel::Warning, text);
+        }
+        self.measure(1, files, outbox)
     }
 
     /// Starts loading the first non-empty file from index `at` on.

@@ -3,7 +3,7 @@
 //! The old file is untouched until the new one is durable. Any error removes the temporary file.
 
 use bytes::Bytes;
-use shoal_aof::AofChecksum;
+use shoal_aof::{AofChecksum, Fingerprint};
 
 use crate::data_plane::base::{DiskPurpose, Outbox, PersistenceSettings, SnapshotStep};
 use crate::disk::{DiskError, DiskOperation, FileKey, Lane};
@@ -22,6 +22,7 @@ pub(crate) struct SnapshotFile {
     incremental: bool,
     /// The checksum of an AOF base file that consists of commands. An RDB writer has its own.
     checksum: Option<AofChecksum>,
+    pub(super) fingerprint: Fingerprint,
 }
 
 impl SnapshotFile {
@@ -48,6 +49,7 @@ impl SnapshotFile {
             unsynced: 0,
             incremental,
             checksum: None,
+            fingerprint: Fingerprint::default(),
         };
         file.submit(create, SnapshotStep::Created, outbox);
         file
@@ -88,6 +90,7 @@ impl SnapshotFile {
         if let Some(checksum) = &mut self.checksum {
             checksum.update(&bytes);
         }
+        self.fingerprint.update(&bytes);
         self.outstanding += len;
         self.unsynced += len;
         let write = DiskOperation::Write { file, bytes };

@@ -262,6 +262,8 @@ pub(crate) struct Snapshots {
     throttle: Throttle,
     step_size: StepSize,
     status: SaveStatus,
+    /// The fingerprint of the last file that was completed.
+    pub(crate) last_file: shoal_aof::Fingerprint,
     /// The file of a full resync that is being sent to replicas.
     pub(crate) transfer: Transfer,
 }
@@ -275,6 +277,7 @@ impl Snapshots {
             delayed: DelayedWrites::default(),
             throttle: Throttle::default(),
             step_size: StepSize::default(),
+            last_file: shoal_aof::Fingerprint::default(),
             transfer: Transfer::default(),
             status: SaveStatus {
                 last_save: seconds(now),
@@ -576,6 +579,7 @@ impl Snapshots {
             return self.end(false, outbox);
         }
         if known.step_done(step, outbox) {
+            self.last_file = known.fingerprint;
             self.end(true, outbox)
         } else {
             None
