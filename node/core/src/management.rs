@@ -35,8 +35,9 @@ pub enum ToManager {
     Closed(ClientId),
     /// The [`RegisterWrite`] with this ID has ended. After an error, it has had no effect.
     Written(u64, Result<Outcome, String>),
-    /// The process was frozen or blocked for so long that the other members may have gone on without it.
-    Thawed,
+    /// The node has been frozen, blocked or cut off, and may have missed an edit of the shared
+    /// settings. It holds its clients until [`FromManager::SettingsChecked`] returns this ticket.
+    CheckSettings(Ticket),
 }
 
 /// A message from a manager to its node.
@@ -59,6 +60,8 @@ pub enum FromManager {
     RefuseLogins(Option<String>),
     /// Keeps the clients of a primary out of the empty databases from this number on, or ends that.
     LimitDatabases(Option<usize>),
+    /// Ends [`ToManager::CheckSettings`]. The settings are current, unless the node refuses logins.
+    SettingsChecked(Ticket),
 }
 
 /// What a node knows about its cluster. The registers have reached nodes.conf.
@@ -194,9 +197,25 @@ pub struct ManagerCommand {
     pub name: &'static str,
     /// The arguments after the command and its subcommand.
     pub args: Vec<Bytes>,
-    /// For an edit of the shared settings, the shared user whose permissions it needs. `None` for
+    /// For an edit of the shared settings, the login that the edited version must permit. `None` for
     /// other commands, and for clients that do not depend on the shared users.
-    pub user: Option<Bytes>,
+    pub login: Option<Login>,
+}
+
+/// A client's login, as the arguments of `CLUSTER MANAGER EDIT-AS`.
+#[derive(Clone)]
+pub struct Login {
+    /// The name of the user.
+    pub user: Bytes,
+    /// The hash of the client's password, or a word for another kind of login.
+    pub credential: Bytes,
+}
+
+impl fmt::Debug for Login {
+    /// Omits the hash, from which a weak password can be recovered.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Login({})", self.user.escape_ascii())
+    }
 }
 
 impl fmt::Debug for ManagerCommand {

@@ -11,8 +11,8 @@ use shoal_config::info_fields::{
     CLUSTER_MANAGED, CLUSTER_REFUSING_CLIENTS, CLUSTER_REFUSING_LOGINS,
 };
 use shoal_config::{Config, options};
-use shoal_core::LinkInput;
 use shoal_core::management::{FromManager, NodeFacts, ToManager, check_options};
+use shoal_core::{LinkInput, Ticket};
 use shoal_slots::{Instant, NodeId};
 
 use crate::autopilot::Autopilot;
@@ -38,6 +38,8 @@ pub struct Manager {
     reported: Option<(String, Option<String>)>,
     /// The reason for refusing logins, as the node has it.
     login_refusal: Option<&'static str>,
+    /// The last [`ToManager::CheckSettings`], until it is answered.
+    check: Option<Ticket>,
 }
 
 impl Manager {
@@ -75,6 +77,7 @@ impl Manager {
             cx: None,
             reported: None,
             login_refusal: None,
+            check: None,
         })
     }
 
@@ -101,6 +104,7 @@ impl Manager {
             cx: None,
             reported: None,
             login_refusal: None,
+            check: None,
         };
         manager.start(now, Arc::new(NodeFacts::alone(NodeId::ZERO)));
         Some(manager)
@@ -121,7 +125,10 @@ impl Manager {
             (ToManager::Command(command), _) => Input::Command(command),
             (ToManager::Closed(client), _) => Input::ClientClosed(client),
             (ToManager::Written(id, outcome), _) => Input::Written(Id(id), outcome),
-            (ToManager::Thawed, _) => Input::Thawed,
+            (ToManager::CheckSettings(check), _) => {
+                self.check = Some(check);
+                Input::CheckSettings
+            }
             _ => return,
         };
         self.run(now, |cx| cx.inputs.push_back(input));
@@ -252,6 +259,11 @@ impl Manager {
         }
         if old_refusal.as_ref() != Some(&refusal) {
             cx.outbox.push(Output::Node(FromManager::Refuse(refusal)));
+        }
+        // This releases the clients, so both kinds of refusal must precede it.
+        let holds_clients = self.services.iter().any(|service| service.holds_clients());
+        if let Some(check) = self.check.take_if(|_| !holds_clients) {
+            (cx.outbox).push(Output::Node(FromManager::SettingsChecked(check)));
         }
     }
 }

@@ -2,8 +2,8 @@
 
 use core::net::IpAddr;
 
-use shoal_core::ClientId;
 use shoal_core::management::ManagerCommand;
+use shoal_core::ClientId;
 use shoal_record::Outcome;
 use shoal_slots::Instant;
 
@@ -38,6 +38,11 @@ pub(crate) trait Service: Send {
     fn login_refusal(&self) -> Option<&'static str> {
         None
     }
+
+    /// Returns whether the service is still working on the last [`Input::CheckSettings`].
+    fn holds_clients(&self) -> bool {
+        false
+    }
 }
 
 /// An event for the services.
@@ -48,8 +53,8 @@ pub(crate) enum Input {
     Changed,
     /// The time that [`Service::timeout`] has returned has come.
     Timeout,
-    /// The process was frozen for more than a node timeout.
-    Thawed,
+    /// The node holds its clients, because it may have missed an edit of the shared settings.
+    CheckSettings,
     Command(ManagerCommand),
     /// A client that has sent a command has disconnected.
     ClientClosed(ClientId),

@@ -76,11 +76,12 @@ pub struct ClientState {
     pub local_address: String,
     /// The seconds since the client has connected.
     pub age: u64,
-    /// The user names in the certificate of a [new](ClientFlags::NEW) client.
+    /// The user names in the certificate of a [new](ClientFlags::NEW) client. Later, its user if it
+    /// is logged in by that certificate.
     pub certified_names: Vec<Vec<u8>>,
     /// The client's user.
     pub user: Vec<u8>,
-    /// The password of the last login, which only a proxy needs in order to repeat it.
+    /// The password of the last login, which the next host checks again, and a proxy repeats.
     pub password: Option<Vec<u8>>,
     /// The selected database.
     pub database: usize,

@@ -182,7 +182,6 @@ impl ControlPlane {
         management.frozen = Some((start, now));
         self.save_retry.restart_watch();
         if now.since(start) > self.gossip().config().node_timeout {
-            self.send_to_manager(ToManager::Thawed);
             self.require_confirmation_if_asynchronous();
         }
     }
@@ -192,7 +191,6 @@ impl ControlPlane {
         // The node falls silent after one node timeout. Its peers wait for another one, which
         // begins up to half a timeout earlier, with its last packet.
         if gap > self.gossip().config().node_timeout * 3 / 2 {
-            self.send_to_manager(ToManager::Thawed);
             self.require_confirmation_if_asynchronous();
         }
         self.send_to_data(ToData::ThawHandled(at));

@@ -1,7 +1,7 @@
 //! The requests that this node's data plane executes, and their replies.
 
 use bytes::Bytes;
-use shoal_core::management::ManagerCommand;
+use shoal_core::management::{Login, ManagerCommand};
 use shoal_resp::{Frame, ReplyWriter, Version};
 use shoal_settings::distribution::{Applied, Edited, Edition};
 use shoal_settings::document::Document;
@@ -33,8 +33,10 @@ pub(super) fn exported(response: &Response) -> Option<Bytes> {
 
 pub(super) fn edit(cx: &mut Context, edition: &Edition, command: &ManagerCommand) -> Id {
     let mut args = vec![&b"CLUSTER"[..], b"MANAGER"];
-    match &command.user {
-        Some(user) => args.extend([&b"EDIT-AS"[..], edition.content(), user]),
+    match &command.login {
+        Some(Login { user, credential }) => {
+            args.extend([&b"EDIT-AS"[..], edition.content(), user, credential]);
+        }
         None => args.extend([&b"EDIT"[..], edition.content()]),
     }
     args.push(command.name.as_bytes());
@@ -61,13 +63,12 @@ pub(super) fn is_load_timeout(edited: &Edited) -> bool {
 }
 
 /// Applies the users and options in place of those of `previous`. If `exports_first`, the
-/// response also has the replaced settings. If `is_late`, the clients of revoked logins are closed.
+/// response also has the replaced settings.
 pub(super) fn apply(
     cx: &mut Context,
     edition: &Edition,
     previous: Option<&Edition>,
     exports_first: bool,
-    is_late: bool,
 ) -> Id {
     let mut call = Call::new(CALL_TIMEOUT);
     if exports_first {
@@ -85,11 +86,13 @@ pub(super) fn apply(
         .into_iter()
         .flatten()
     {
-        let mut command = vec![&b"CLUSTER"[..], b"MANAGER", b"APPLY", document];
-        let skipped = has_skipped.then_some(&b"SKIPPED"[..]);
-        command.extend(is_late.then_some(&b"LATE"[..]).or(skipped));
-        command.push(version.as_bytes());
-        call = call.with(&command);
+        call = call.with(&[
+            b"CLUSTER",
+            b"MANAGER",
+            b"APPLY",
+            document,
+            version.as_bytes(),
+        ]);
     }
     cx.call(DOCUMENTS, call)
 }

@@ -118,6 +118,10 @@ impl Service for Settings {
     fn login_refusal(&self) -> Option<&'static str> {
         (self.driver.as_ref()?.machine.refuses_logins()).then_some(OUTDATED_USERS)
     }
+
+    fn holds_clients(&self) -> bool {
+        (self.driver.as_ref()).is_some_and(|driver| driver.machine.holds_clients())
+    }
 }
 
 struct Driver {
@@ -178,7 +182,10 @@ impl Driver {
                 self.facts = Some(facts);
                 self.timers.hasten_retries(cx.now);
             }
-            Input::Thawed => self.machine.handle_thaw(),
+            Input::CheckSettings => {
+                self.machine.begin_check();
+                self.timers.hasten_retries(cx.now);
+            }
             Input::Timeout => {
                 self.edits.expire(cx, self.reason_without_document(cx));
                 self.timers.fire(cx.now, &mut self.machine);
@@ -317,8 +324,7 @@ impl Driver {
             },
             Output::Apply(edition) => {
                 let has_offered = self.machine.offered(&edition).is_some();
-                let (previous, is_late) = (self.applied.as_ref(), self.machine.is_catching_up());
-                let id = local::apply(cx, &edition, previous, has_offered, is_late);
+                let id = local::apply(cx, &edition, self.applied.as_ref(), has_offered);
                 return Some((id, Pending::Apply(edition)));
             }
             Output::ApplyLibraries(edition) => {

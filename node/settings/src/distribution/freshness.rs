@@ -23,8 +23,8 @@ pub(super) struct Freshness {
 struct Doubt {
     /// The version that ends the period once it is applied. `None` until a read has found it.
     required: Option<u64>,
-    /// Whether the majority was lost, so that an edit may have been acknowledged without this node.
-    was_cut_off: bool,
+    /// Whether the node holds its clients, until the period ends or [`Timer::Check`] does.
+    holds_clients: bool,
     is_expired: bool,
 }
 
@@ -41,21 +41,37 @@ impl Freshness {
         self.doubt.is_some_and(|doubt| doubt.is_expired)
     }
 
-    pub(super) fn is_catching_up(&self) -> bool {
-        (self.doubt).is_some_and(|doubt| doubt.was_cut_off || doubt.is_expired)
+    pub(super) fn holds_clients(&self) -> bool {
+        self.doubt.is_some_and(|doubt| doubt.holds_clients)
     }
 
-    pub(super) const fn handle_timer(&mut self) {
+    /// Expires the doubt, unless the clients are held, and so cannot log in anyway.
+    pub(super) const fn handle_expiry_timer(&mut self) {
         if let Some(doubt) = &mut self.doubt {
-            doubt.is_expired = true;
+            doubt.is_expired |= !doubt.holds_clients;
         }
     }
 
+    pub(super) const fn handle_check_timer(&mut self) {
+        if let Some(doubt) = &mut self.doubt
+            && doubt.holds_clients
+        {
+            (doubt.holds_clients, doubt.is_expired) = (false, true);
+        }
+    }
+
+    /// Holds the clients until the version that a new read finds is applied.
+    pub(super) fn begin_check(&mut self, cx: &mut Context) {
+        self.require_read(cx).holds_clients = true;
+        cx.push(Output::Start(Timer::Check));
+    }
+
     /// Makes the doubt last until a new read.
-    pub(super) fn handle_lost_contact(&mut self, cx: &mut Context) {
+    fn require_read(&mut self, cx: &mut Context) -> &mut Doubt {
         self.poll.stop();
         let doubt = self.begin(cx);
-        (doubt.required, doubt.was_cut_off) = (None, true);
+        doubt.required = None;
+        doubt
     }
 
     /// Returns the doubt, and begins one if there is none.
@@ -64,7 +80,7 @@ impl Freshness {
             cx.push(Output::Start(Timer::Expiry));
             Doubt {
                 required: Some(cx.facts.committed().map_or(0, Revision::version)),
-                was_cut_off: false,
+                holds_clients: false,
                 is_expired: false,
             }
         })
@@ -81,7 +97,7 @@ impl Freshness {
         if self.awaits_comparison(applied, cx) {
             self.doubt = Some(Doubt {
                 required: None,
-                was_cut_off: true,
+                holds_clients: self.holds_clients(),
                 is_expired: true,
             });
             return;
@@ -90,7 +106,7 @@ impl Freshness {
         let is_cut_off = cx.facts.record_with_majority().is_none();
         let lacks_document = committed > 0 && keeper.committed(cx).is_none();
         if is_cut_off {
-            self.handle_lost_contact(cx);
+            self.require_read(cx);
         } else if lacks_document {
             self.begin(cx);
         }
@@ -124,18 +140,19 @@ impl Freshness {
         if self.poll.question() != Some(&Question::Survey) {
             self.poll.start(Question::Survey);
         }
-        let voters = record.online_voters.clone();
+        let online = record.online_voters.clone();
         let has_no_newer = |voter| match self.poll.answer(voter) {
             Some(Answer::Offer(revision)) => Some(*revision) <= applied,
             Some(Answer::Unmanaged | Answer::NoRoom) => true,
             _ => false,
         };
-        if cx.facts.record_with_majority().is_some() && voters.iter().all(has_no_newer) {
+        // A voter that is offline may be the only one with the newest document.
+        if cx.facts.record_with_majority().is_some() && record.voters.iter().all(has_no_newer) {
             self.poll.stop();
             self.compared = Some(id);
             return false;
         }
-        self.poll.ask(&voters, cx);
+        self.poll.ask(&online, cx);
         true
     }
 }

@@ -27,8 +27,8 @@ use super::withdrawal::Withdrawal;
 /// One node's part in committing and spreading documents.
 ///
 /// After each call, the driver drains [`poll_output`](Self::poll_output), and checks
-/// [`refusal`](Self::refusal), [`refuses_logins`](Self::refuses_logins) and
-/// [`needs_retry`](Self::needs_retry).
+/// [`refusal`](Self::refusal), [`refuses_logins`](Self::refuses_logins),
+/// [`holds_clients`](Self::holds_clients) and [`needs_retry`](Self::needs_retry).
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct Distribution {
     cx: Context,
@@ -87,11 +87,11 @@ impl Distribution {
         self.gate.is_overdue() && self.users.applied.is_some() || self.freshness.is_expired()
     }
 
-    /// Returns whether the document of an [`Output::Apply`] may have been acknowledged some time ago.
-    /// Clients may since have logged in with a password that it revokes, and must be closed.
+    /// Returns whether the check from [`Self::begin_check`] is running. No client may run a command
+    /// meanwhile. If the node [refuses logins](Self::refuses_logins) afterward, it must close them.
     #[must_use]
-    pub fn is_catching_up(&self) -> bool {
-        self.freshness.is_catching_up()
+    pub fn holds_clients(&self) -> bool {
+        self.freshness.holds_clients()
     }
 
     /// Returns the reason why this node, as the lowest online voter, cannot make the first document.
@@ -146,10 +146,10 @@ impl Distribution {
         self.advance();
     }
 
-    /// Handles the end of a freeze in which this node may have been flagged as failing. It has then
-    /// missed edits like a node that was cut off, without noticing the loss of the majority.
-    pub fn handle_thaw(&mut self) {
-        self.freshness.handle_lost_contact(&mut self.cx);
+    /// Begins to check that the document in force is current. Call this after a freeze or a partition,
+    /// in which this node may have been flagged as failing, and so may have missed edits.
+    pub fn begin_check(&mut self) {
+        self.freshness.begin_check(&mut self.cx);
         self.advance();
     }
 
@@ -234,7 +234,8 @@ impl Distribution {
     pub fn handle_timer(&mut self, timer: Timer) {
         match timer {
             Timer::Startup => self.gate.handle_timer(),
-            Timer::Expiry => self.freshness.handle_timer(),
+            Timer::Expiry => self.freshness.handle_expiry_timer(),
+            Timer::Check => self.freshness.handle_check_timer(),
             Timer::Fetch => self.fetcher.handle_timer(),
             Timer::Commit => self.editor.handle_commit_timer(&mut self.cx),
             Timer::Confirm => self.editor.handle_confirm_timer(&mut self.cx),

@@ -99,14 +99,18 @@ pub enum Timer {
     Copies,
     /// Ends the logins on a node that may have missed an edit.
     Expiry,
+    /// Ends the wait of the clients for a check of the document.
+    Check,
 }
 
 impl Timer {
     /// Returns the duration of the timer.
     #[must_use]
-    pub const fn duration(self, node_timeout: Duration) -> Duration {
+    pub fn duration(self, node_timeout: Duration) -> Duration {
         match self {
             Self::Startup | Self::Expiry => node_timeout,
+            // A failed check closes all clients, so a short node timeout must not decide it.
+            Self::Check => node_timeout.max(Duration::from_secs(5)),
             Self::Fetch => Duration::from_millis(250),
             Self::Fence => Duration::from_secs(1),
             Self::Confirm => Duration::from_secs(5),

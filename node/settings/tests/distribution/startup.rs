@@ -164,3 +164,27 @@ fn reset_of_the_voters_refuses_logins_only_on_nodes_with_an_older_document() {
     assert!(world.has_converged());
     assert_eq!(refusals(&world), [false; 3]);
 }
+
+#[test]
+fn reset_of_the_voters_refuses_logins_while_the_newest_voter_is_offline() {
+    let mut world = World::settled(4);
+    world.change(0, |node| node.suspects = [2, 3].into());
+    world.apply(&Action::Begin(0, Add('a')));
+    world.run_only(|step| !matches!(step, Action::Learn(2 | 3, _)));
+    for index in [2, 3] {
+        world.change(index, |node| node.suspects = [0, 1].into());
+    }
+    world.commit(|commit| {
+        commit.generation = Some(1 << 32);
+        commit.voters = [0, 2, 3].into();
+        commit.electorate = Electorate::Members;
+    });
+    for index in [2, 3] {
+        world.apply(&Action::Learn(index, world.commits.len() - 1));
+    }
+    world.run();
+    assert!(world.node(3).machine.refuses_logins());
+    (0..4).for_each(|index| world.change(index, |node| node.suspects.clear()));
+    world.run();
+    assert!(world.has_converged() && !world.node(3).machine.refuses_logins());
+}

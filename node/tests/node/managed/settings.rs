@@ -42,7 +42,8 @@ fn edits_reach_every_node_and_leave_no_secret_in_the_open() {
     let user = nodes[0].text(&["ACL", "GETUSER", "app"]);
     let hash = user.split(' ').find(|it| it.len() == 64).unwrap();
     for (node, session) in nodes.iter().zip(&mut sessions) {
-        assert_eq!(session.text(&["ACL", "WHOAMI"]), "app");
+        assert_eq!(session.try_text(&["ACL", "WHOAMI"]), None);
+        let mut session = node.client();
         assert_contains!(node.text(&["AUTH", "app", OLD]), "WRONGPASS");
         node.ok(&["AUTH", "app", NEW]);
         let option = node.text(&["CONFIG", "GET", "maxmemory-samples"]);

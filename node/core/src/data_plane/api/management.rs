@@ -11,7 +11,7 @@ use crate::data_plane::clients::Flags;
 use crate::data_plane::clients::acl::check_user_lines;
 use crate::data_plane::clients::next_start::NextStart;
 use crate::data_plane::services::{update_import_mode, update_slow_path};
-use crate::data_plane::workflows::{one_server, run_call};
+use crate::data_plane::workflows::{one_server, run_call, stale_settings};
 use crate::management::FromManager;
 use crate::messages::ToControl;
 
@@ -79,6 +79,7 @@ impl DataPlane {
                     let access = &mut plane.registry.access;
                     access.refuse_logins(reason.as_deref(), &mut plane.clients, outbox);
                 }
+                FromManager::SettingsChecked(check) => stale_settings::handle_checked(plane, check),
                 FromManager::LimitDatabases(limit) => {
                     if let Some(management) = &mut plane.clients.management {
                         management.database_limit = limit;

@@ -73,7 +73,7 @@ impl Clients {
     /// Returns the error for the commands of a client with `flags`, while the node refuses them.
     pub(crate) fn refusal_for(&self, flags: Flags) -> Option<&str> {
         let refusal = self.management.as_ref()?.refusal.as_deref();
-        refusal.filter(|_| !flags.intersects(NEVER_REFUSED))
+        refusal.filter(|_| flags.depends_on_users())
     }
 
     /// Begins or ends the refusal of clients, and closes those that it concerns. A client that has
@@ -86,7 +86,7 @@ impl Clients {
         if old.is_some() != reason.is_some() {
             management.settings.tentative.clear();
             for client in self.ids() {
-                if !self.flags_of(client).intersects(NEVER_REFUSED) {
+                if self.flags_of(client).depends_on_users() {
                     self.close_now(client, outbox);
                 }
             }
@@ -175,19 +175,13 @@ impl Clients {
             version,
             name: call.spec.name,
             args,
-            user: None,
+            login: None,
         };
         management.send_command(command, outbox);
         self.block(client, Blocked::Driver(ticket));
         Flow::Stop.into()
     }
 }
-
-/// The clients that do not depend on the users of the data port.
-const NEVER_REFUSED: Flags = Flags::NODE
-    .union(Flags::INTERNAL)
-    .union(Flags::SENTINEL)
-    .union(Flags::RELAYING);
 
 pub(super) fn loading_error(reason: &str) -> String {
     format!("LOADING This node does not serve clients yet: {reason}")

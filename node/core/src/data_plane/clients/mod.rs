@@ -9,6 +9,7 @@ pub(crate) mod blocked;
 pub(crate) mod blocking;
 mod buffers;
 mod departure;
+mod doubt;
 pub(crate) mod eviction;
 mod leaving_keys;
 pub(crate) mod line;
@@ -527,6 +528,7 @@ impl Clients {
     pub(crate) fn send_pending(&mut self, client: ClientId, outbox: &mut Outbox) {
         if !self.pushes.is_empty()
             && !self.flags_of(client).contains(Flags::EXECUTING)
+            && !self.is_in_doubt(client)
             && let Some(pushes) = self.pushes.take(client)
         {
             self.reply(client).raw(&pushes);
@@ -559,7 +561,7 @@ impl Clients {
             return Some(&[]);
         };
         if session.unsent() == 0 && session.is_replica() {
-            return None;
+            return self.pushes.withholds(session.flags).then_some(&[]);
         }
         if session.flags.contains(Flags::DISCARD_OUTPUT) {
             // Send nothing more to a client whose unsent replies were discarded. A running `EXEC`

@@ -69,6 +69,10 @@ impl Monitors {
             let is_visible =
                 args.len() == 1 || clients.visibility(monitor).has_arguments(db, spec, args);
             let shown = if is_visible { &line } else { &short_line };
+            if clients.is_in_doubt(monitor) {
+                clients.push(monitor, outbox, |push| push.simple(shown));
+                continue;
+            }
             clients.reply(monitor).simple(shown);
             if !clients.enforce_output_limit(monitor, outbox) {
                 clients.announce(monitor, outbox);

@@ -109,6 +109,8 @@ pub(crate) fn is_node_login(spec: &CommandSpec, args: Args<'_>) -> bool {
         has(Attributes::SECRET_HELLO_OPTIONS)
             && args.get(2).is_some_and(|arg| is_word(arg, "auth"))
             && is_user(3)
+            // A second `AUTH` option would replace the first.
+            && (args.iter().skip(5).step_by(2)).all(|option| is_word(option, "setname"))
     };
     spec.flags.contains(CommandFlags::NO_AUTH)
         && (spec.group == Group::Cluster || is_auth() || is_hello())

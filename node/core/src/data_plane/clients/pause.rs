@@ -4,6 +4,7 @@
 //! - `CLIENT PAUSE`;
 //! - `CLUSTER FAILOVER`, `FAILOVER` or a shutdown;
 //! - a cluster view that may be outdated, because the node has been frozen;
+//! - users that may be outdated, because the node has been frozen or cut off;
 //! - a new primary that waits for the clients of its predecessor;
 //! - flow control, for a replica, a migration or memory;
 //! - too much AOF or snapshot data waiting to be written.
@@ -17,6 +18,7 @@ use shoal_slots::{ClusterView, Instant, Role};
 use super::outage::Outage;
 use super::{Blocked, Clients};
 use crate::data_plane::base::{ClientId, Outbox};
+use crate::messages::Ticket;
 
 /// The commands that `CLIENT PAUSE` postpones.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
@@ -53,6 +55,8 @@ pub(crate) struct Pause {
     shutdown: bool,
     /// The thaw after which the control plane must send a view before writes resume.
     thaw: Option<Instant>,
+    /// The last request to the manager for a check of the shared settings, until its answer.
+    settings: Option<Ticket>,
     gathering: bool,
     disk: bool,
     slowdown: Option<Slowdown>,
@@ -128,6 +132,20 @@ impl Pause {
 
     pub(crate) const fn for_thaw(&self) -> bool {
         self.thaw.is_some()
+    }
+
+    /// Pauses all writes, and all commands that depend on the users, until the answer to `check`.
+    pub(crate) const fn by_settings(&mut self, check: Ticket) {
+        self.settings = Some(check);
+    }
+
+    /// Returns whether `check` was the last one, and so has ended the pause.
+    pub(crate) fn end_by_settings(&mut self, check: Ticket) -> bool {
+        self.settings.take_if(|last| *last == check).is_some()
+    }
+
+    pub(crate) const fn for_settings(&self) -> bool {
+        self.settings.is_some()
     }
 
     /// Sets whether writes are paused until the clients of the previous primary have arrived.
@@ -217,7 +235,8 @@ impl Pause {
 
     const fn for_other_than_gathering(&self) -> bool {
         let waits = self.shutdown || self.snapshot || self.disk;
-        self.client.is_some() || self.for_failover() || self.for_thaw() || waits
+        let is_outdated = self.for_thaw() || self.for_settings();
+        self.client.is_some() || self.for_failover() || is_outdated || waits
     }
 
     /// Returns the active pause that `INFO` reports. A pause of all commands takes precedence over
@@ -247,7 +266,8 @@ impl Pause {
             (self.shutdown, "shutdown_in_progress"),
         ]
         .map(|(active, reason)| active.then(|| status(reason, PauseKind::Writes, None)));
-        let all = [client, failover]
+        let settings = (self.settings).map(|_| status("outdated_settings", PauseKind::All, None));
+        let all = [client, failover, settings]
             .into_iter()
             .chain(without_deadline)
             .flatten();

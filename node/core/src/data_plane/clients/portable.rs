@@ -8,6 +8,7 @@ use shoal_relay::{ClientFlags, ClientState};
 use shoal_resp::{RequestParser, Version};
 use shoal_slots::{Instant, ReplId};
 
+use super::acl::Credential;
 use super::pending::Pending;
 use super::pubsub::Topic;
 use super::tracking::ClientTracking;
@@ -79,6 +80,9 @@ impl Session {
         state.age = self.age(now).as_secs();
         state.user = self.user.name().to_vec();
         state.password = info.password.as_deref().map(<[u8]>::to_vec);
+        if info.credential == Credential::Certificate {
+            state.certified_names.push(state.user.clone());
+        }
         state.name.clone_from(&info.name);
         state.library_name.clone_from(&info.lib_name);
         state.library_version.clone_from(&info.lib_version);

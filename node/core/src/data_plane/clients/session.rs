@@ -14,7 +14,7 @@ use shoal_resp::{Limits, RequestParser, Version};
 use shoal_slots::{Instant, Now, ReplOffset};
 
 use super::Blocked;
-use super::acl::may_run;
+use super::acl::{Credential, may_run};
 use super::blocking::Waiter;
 use super::memory::ClientUsage;
 use super::node_logins::is_management_traffic;
@@ -204,6 +204,12 @@ impl Flags {
         !(is_hidden && caller.difference(self).contains(Self::ONE_SERVER))
     }
 
+    /// Returns whether this node's users of the data port decide what the client may do.
+    pub(crate) const fn depends_on_users(self) -> bool {
+        let trusted = Self::NODE.union(Self::INTERNAL);
+        !self.intersects(trusted.union(Self::SENTINEL).union(Self::RELAYING))
+    }
+
     /// Returns whether a cluster replica may serve the client's reads.
     pub(crate) const fn reads_from_replicas(self) -> bool {
         self.intersects(Self::READONLY.union(Self::STANDALONE))
@@ -242,6 +248,7 @@ pub(crate) struct ClientInfo {
     pub(crate) earlier_age: Duration,
     /// The password of the last login on `proxy-port`, in case the client moves to the proxy.
     pub(crate) password: Option<Box<[u8]>>,
+    pub(crate) credential: Credential,
 }
 
 /// One client connection.
@@ -343,6 +350,7 @@ impl Session {
                 created: now.instant,
                 earlier_age: Duration::ZERO,
                 password: None,
+                credential: Credential::None,
             }),
         }
     }

@@ -11,9 +11,10 @@ use shoal_settings::document::{EditError, OptionChanges, is_always_shared};
 use super::management::NOT_MANAGED;
 use super::next_start::NextStart;
 use super::overrides::Overrides;
+use super::room::LISTENING;
 use super::{Blocked, Clients, Flags};
 use crate::data_plane::base::{Call, ClientId, Flow, Followup, Outbox, Outcome};
-use crate::management::ManagerCommand;
+use crate::management::{Login, ManagerCommand};
 use crate::messages::Ticket;
 
 /// The register that names the committed document.
@@ -43,7 +44,7 @@ pub(crate) struct SharedSettings {
 #[derive(Debug)]
 struct Editor {
     client: ClientId,
-    /// Whether the client has lost its user, and is closed after the reply.
+    /// Whether the client has lost its login, and is closed after the reply.
     is_revoked: bool,
 }
 
@@ -135,7 +136,10 @@ impl Clients {
         let session = self.get(client).ok_or("ERR The client has disconnected")?;
         let (flags, version) = (session.flags, session.version);
         let is_shared_user = !flags.intersects(Flags::NODE | Flags::INTERNAL);
-        let user = is_shared_user.then(|| Bytes::copy_from_slice(session.user.name()));
+        let login = is_shared_user.then(|| Login {
+            user: Bytes::copy_from_slice(session.user.name()),
+            credential: Bytes::copy_from_slice(session.info.credential.encode()),
+        });
         let management = self.management.as_mut().ok_or(NOT_MANAGED)?;
         // A waiting transaction closes the gate, at which the manager's own commands would wait.
         // The transaction may have queued the command before the settings were shared.
@@ -152,18 +156,18 @@ impl Clients {
             version,
             name,
             args: args.iter().copied().map(Bytes::copy_from_slice).collect(),
-            user,
+            login,
         };
         management.send_command(command, outbox);
         Ok(())
     }
 
     /// Postpones the closing of a client until the manager has replied to its edit, which may be the
-    /// one that deletes its user. Returns `false` if the client must be closed now.
+    /// one that revokes its login. Returns `false` if the client must be closed now.
     pub(super) fn close_after_edit(&mut self, client: ClientId) -> bool {
-        // A subscriber would keep receiving messages.
-        let is_subscribed = self.flags_of(client).contains(Flags::SUBSCRIBED);
-        let management = self.management.as_mut().filter(|_| !is_subscribed);
+        // A subscriber or a monitor would keep receiving messages.
+        let is_listening = self.flags_of(client).intersects(LISTENING);
+        let management = self.management.as_mut().filter(|_| !is_listening);
         let mut editors = (management.into_iter()).flat_map(|it| it.settings.editors.values_mut());
         let editor = editors.find(|editor| editor.client == client);
         editor.map(|editor| editor.is_revoked = true).is_some()

@@ -19,8 +19,7 @@ use crate::data_plane::base::{
     driver_option_names,
 };
 use crate::data_plane::clients::Blocked;
-use crate::data_plane::clients::acl::Arrival;
-use crate::data_plane::clients::acl::check;
+use crate::data_plane::clients::acl::{Credential, check};
 use crate::data_plane::clients::management::NOT_MANAGED;
 use crate::data_plane::execution::scripts::functions;
 use crate::data_plane::workflows::options_changed;
@@ -56,17 +55,19 @@ pub(super) fn edit(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     execute_edit(plane, call, &document_of(call)?, 4)
 }
 
-/// `CLUSTER MANAGER EDIT-AS document user name [arg...]`: like `EDIT`, if the document permits
-/// `user` the command. Another edit may have revoked that since the client sent it.
+/// `CLUSTER MANAGER EDIT-AS document user credential name [arg...]`: like `EDIT`, if the document
+/// accepts that login and permits it the command. The users with which this node has admitted the
+/// command may be older than the document.
 pub(super) fn edit_as(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
-    let (document, name) = (document_of(call)?, call.arg(5).unwrap_or_default());
+    let (document, name) = (document_of(call)?, call.arg(6).unwrap_or_default());
+    let credential = call.arg(5).and_then(Credential::decode).ok_or(SYNTAX)?;
     let mut spec = find_by_full_name(name).ok_or(SYNTAX)?;
     if attributes(spec).contains(Attributes::SETS_OPTIONS) {
         // The client may have sent `CONFIG SET CLUSTER`, which needs no other right.
         spec = find_by_full_name(b"config|set").ok_or(SYNTAX)?;
     }
     let words = spec.name.split('|').map(str::as_bytes);
-    let words = Vec::from_iter(words.chain(call.args.iter().skip(6)));
+    let words = Vec::from_iter(words.chain(call.args.iter().skip(7)));
     let (args, count) = (Args::from_slices(&words), plane.env.settings.databases);
     // No edit depends on the selected database.
     let mut databases = (0..count).map(|selected| Databases { selected, count });
@@ -75,15 +76,16 @@ pub(super) fn edit_as(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         plane.registry.access.users().catalog(),
     );
     if !user
+        .filter(|user| credential.is_valid_for(user))
         .is_some_and(|user| databases.any(|it| check(&user, it, spec, args, true, false).is_ok()))
     {
         return Err(format!(
-            "NOPERM The shared settings were not changed: another change has revoked this user's \
-             permission to run the '{}' command",
+            "NOPERM The shared settings were not changed: another change has revoked this login, \
+             or its permission to run the '{}' command",
             spec.name
         ));
     }
-    execute_edit(plane, call, &document, 5)
+    execute_edit(plane, call, &document, 6)
 }
 
 /// Executes the edit whose name is the argument at index `start`.
@@ -106,8 +108,7 @@ fn execute_edit(
     }
 }
 
-/// `CLUSTER MANAGER APPLY document [SKIPPED | LATE] [version]`: replaces the users, and sets the
-/// shared options. The keyword names the [`Arrival`].
+/// `CLUSTER MANAGER APPLY document [version]`: replaces the users, and sets the shared options.
 pub(super) fn apply(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     if !plane.env.pending_options.is_empty() {
         // The driver may still refuse an earlier change, whose rollback would undo this one.
@@ -142,14 +143,7 @@ pub(super) fn apply(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
             .chain(changed.map(|it| [b"user ", it.name()].concat()));
         record_applied(call, &Vec::from_iter(names), &mut plane.outbox);
     }
-    let arrival = call.arg_choice(4, &[("SKIPPED", Arrival::Skipped), ("LATE", Arrival::Late)]);
-    access.replace_users(
-        users,
-        arrival.unwrap_or(Arrival::InTime),
-        call.client,
-        &mut plane.clients,
-        &mut plane.outbox,
-    );
+    access.replace_users(users, call.client, &mut plane.clients, &mut plane.outbox);
     for warning in remarks.warnings {
         let warning = plane.outbox.redaction.text(warning);
         plane.outbox.log(

@@ -182,6 +182,13 @@ fn may_publish(plane: &DataPlane, client: ClientId, spec: &'static CommandSpec) 
     }
 }
 
+/// Returns whether a command must wait while the users may be outdated. A replica whose
+/// acknowledgments were postponed would time out.
+const fn awaits_users(caller: Flags, spec: &CommandSpec) -> bool {
+    caller.depends_on_users()
+        && !(caller.contains(Flags::REPLICA) && spec.flags.contains(CommandFlags::ALLOW_BUSY))
+}
+
 /// Checks a command, and executes or queues it if all checks pass.
 pub(super) fn check_and_run(
     plane: &mut DataPlane,
@@ -245,6 +252,9 @@ pub(super) fn check_and_run(
         }
     };
     let caller = plane.clients.flags_of(client);
+    if plane.pause.for_settings() && from_node.is_none() && awaits_users(caller, spec) {
+        return Flow::Hold;
+    }
     if let Some(text) = plane.clients.refusal_for(caller)
         && !spec.flags.contains(CommandFlags::NO_AUTH)
     {
@@ -501,6 +511,9 @@ pub(super) fn recheck_queued(
         .declared_flags(spec, args, &plane.dataset.functions)
         .unwrap_or(spec.flags);
     let caller = plane.clients.flags_of(client);
+    if plane.pause.for_settings() && awaits_users(caller, spec) {
+        return Ok(false);
+    }
     let is_forwarded = splits_transaction(caller, spec) && plane.clients.forwards_edits(caller);
     if !accesses_data(spec, flags) || is_forwarded {
         return Ok(true);

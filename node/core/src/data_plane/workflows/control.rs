@@ -90,6 +90,7 @@ fn dispatch_control(plane: &mut DataPlane, message: ToData) {
         }
         ToData::View(view) => {
             let previous = core::mem::replace(&mut plane.env.view, view);
+            super::stale_settings::hold_if_rejoined(plane, &previous);
             place_databases(plane);
             plane
                 .replication

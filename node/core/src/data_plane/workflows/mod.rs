@@ -22,6 +22,7 @@ mod role;
 mod schedule;
 mod set_aside;
 mod shutdown;
+pub(crate) mod stale_settings;
 mod sync;
 
 pub(crate) use comparison::advance_comparison;

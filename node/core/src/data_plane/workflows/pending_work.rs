@@ -16,6 +16,7 @@ use super::gate::{open_gate, submit};
 use super::invariants::check_invariants;
 use super::migrations::advance_slot_migrations;
 use super::replicas::serve_replicas;
+use super::stale_settings::{FREEZE_MIN, hold_if_thawed};
 use super::sync::advance_sync;
 use super::{follow_up, one_server, pause_changed};
 use crate::data_plane::DataPlane;
@@ -296,12 +297,16 @@ fn begin_on_data_thread(plane: &mut DataPlane, now: Now) {
     begin_call(plane, now);
 }
 
-/// Records the time of a call that may execute commands, and pauses writes after a freeze.
+/// Records the time of a call that may execute commands, and pauses clients after a freeze.
 #[inline]
 pub(crate) fn begin_call(plane: &mut DataPlane, now: Now) {
     (plane.outbox.now, plane.schedule.has_only_read) = (now, false);
-    if now.instant.since(plane.schedule.next_cron) > HEARTBEAT_INTERVAL_MAX {
-        pause_if_thawed(plane);
+    let lateness = now.instant.since(plane.schedule.next_cron);
+    if lateness > FREEZE_MIN {
+        hold_if_thawed(plane);
+        if lateness > HEARTBEAT_INTERVAL_MAX {
+            pause_if_thawed(plane);
+        }
     }
     update_slow_path(plane);
 }

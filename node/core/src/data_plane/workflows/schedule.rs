@@ -15,6 +15,8 @@ pub(crate) struct Schedule {
     pub(crate) next_cron: Instant,
     /// The time of the first call after the last freeze.
     pub(crate) thawed_at: Instant,
+    /// The time of the last call at which `next_cron` was long overdue.
+    pub(crate) late_call: Instant,
     /// The last result of `poll_timeout`. The driver calls `handle_timeout` by that time.
     pub(crate) polled_timeout: Cell<Option<Instant>>,
     /// The stopwatch reading after the last timers, if clients' commands followed in the same call.
@@ -30,6 +32,7 @@ impl Schedule {
             has_only_read: false,
             next_cron: now,
             thawed_at: now,
+            late_call: now,
             polled_timeout: Cell::new(Some(now)),
             timers_ended: None,
             cron_paused: false,

@@ -124,11 +124,17 @@ fn protected_mode_admits_only_the_node_login() {
     let mut rig = managed("");
     let node = node(&mut rig, SECRET);
     rig.expect(node, "SET a 1", "+OK\r\n");
-    for command in ["GET a", "NOSUCH", "AUTH default x", "RESET", "HELLO 3"] {
+    let twice = "HELLO 2 AUTH shoal-node x AUTH default x";
+    for command in [
+        "GET a",
+        "NOSUCH",
+        "AUTH default x",
+        "RESET",
+        "HELLO 3",
+        twice,
+    ] {
         let client = rig.client_from(REMOTE);
         rig.expect_prefix(client, "AUTH shoal-node wrong", "-WRONGPASS");
-        let twice = "HELLO 2 AUTH shoal-node x AUTH default x";
-        rig.expect_prefix(client, twice, "-DENIED");
         rig.plane
             .authenticate_certificate(client, &[b"default".to_vec()]);
         rig.expect(node, "ACL SETUSER default +get", "+OK\r\n");

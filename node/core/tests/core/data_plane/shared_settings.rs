@@ -1,7 +1,9 @@
 //! The hooks for the shared settings of a managed cluster. The tests play the manager.
 
+use core::time::Duration;
+
 use shoal_core::management::{FromManager, ManagerCommand, ToManager};
-use shoal_core::{ClientId, DataEvent, NotApplied};
+use shoal_core::{ClientId, DataEvent, NotApplied, Ticket, ToData};
 use shoal_resp::{BytesMut, Decoder, Frame, Limits};
 
 use crate::support::files::disk_with;
@@ -148,6 +150,9 @@ fn edits_are_local_until_the_first_document() {
     assert_contains(&node.ask("CLUSTER CONFIG-SET hz 20"), "no shared settings");
     assert!(node.take_command().is_none());
     let mut node = node.share();
+    // The local password has revoked the client's login.
+    assert_eq!(node.rig.closed, [node.client].into());
+    node.client = node.login("pw");
     node.login("app pw");
     assert_eq!(node.edit_only(&words("ACL DELUSER app")), ":1\r\n");
     node.login("app pw");
@@ -210,13 +215,72 @@ fn applied_users_keep_their_clients_and_deleted_users_lose_them() {
     let [app, subscriber, old] = ["app pw", "app pw", "old pw"].map(|it| node.login(it));
     node.rig.ask(subscriber, "SUBSCRIBE news");
     assert_eq!(node.apply("APPLY"), OK);
-    node.edit("ACL SETUSER app -set >new <pw");
+    node.edit("ACL SETUSER app -set >new");
     assert!(node.rig.closed.is_empty());
     node.rig.expect(app, "GET a", "$-1\r\n");
     node.rig.expect_prefix(app, "SET a 1", "-NOPERM");
     node.edit("ACL DELUSER old");
     node.edit("ACL SETUSER app resetchannels");
     assert_eq!(node.rig.closed, [subscriber, old].into());
+}
+
+/// Lets the node freeze, and returns the ticket of the check that it then requests.
+fn thaw(node: &mut Node) -> Ticket {
+    node.rig.now.instant += Duration::from_secs(20);
+    node.rig.expect(node.client, "GET a", "");
+    let check = node.rig.events.iter().rev().find_map(|event| match event {
+        DataEvent::Manager(ToManager::CheckSettings(check)) => Some(*check),
+        _ => None,
+    });
+    check.expect("a check of the settings")
+}
+
+#[test]
+fn thawed_node_withholds_replies_and_messages_until_its_last_check() {
+    let mut node = Node::shared("");
+    node.edit("ACL SETUSER app on >old >new ~* &* +@all");
+    let [revoked, valid] = ["app old", "app new"].map(|login| node.login(login));
+    for subscriber in [revoked, valid] {
+        node.rig.ask(subscriber, "SUBSCRIBE news");
+    }
+    node.edit_only(&words("ACL SETUSER app <old"));
+    let (first, last) = (thaw(&mut node), thaw(&mut node));
+    node.rig.control(ToData::Published {
+        channel: "news".into(),
+        message: "secret".into(),
+        shard: false,
+    });
+    for check in [first, last] {
+        for client in [node.client, revoked, valid] {
+            assert_eq!(node.rig.read(client), "");
+        }
+        assert_eq!(node.apply("APPLY"), OK);
+        let message = FromManager::SettingsChecked(check);
+        node.rig.plane.handle_manager(node.rig.now, message);
+        node.rig.drain();
+    }
+    node.rig.expect_output(node.client, "$-1\r\n$-1\r\n");
+    assert_contains(&node.rig.read(valid), "secret");
+    assert_eq!(node.rig.read(revoked), "");
+    assert_eq!(node.rig.closed, [revoked].into());
+}
+
+#[test]
+fn deleting_a_user_discards_the_replies_of_its_closing_client() {
+    let mut node = Node::local("");
+    assert_eq!(node.ask("ACL SETUSER app on >pw ~* +@all"), OK);
+    let app = node.login("app pw");
+    node.rig.write(app, b"SET a secret\r\nGET a\r\nQUIT\r\n");
+    assert_eq!(node.ask("ACL DELUSER app"), ":1\r\n");
+    assert!(node.rig.plane.should_discard_output(app));
+    assert_eq!(node.rig.read(app), "");
+}
+
+#[test]
+fn hello_with_a_second_login_is_not_exempt_from_renaming() {
+    let mut node = Node::local("rename-command HELLO \"\"");
+    let reply = node.ask("HELLO 2 AUTH shoal-node x AUTH default x");
+    assert!(reply.starts_with("-ERR unknown command"), "{reply}");
 }
 
 #[test]
@@ -391,8 +455,10 @@ fn config_rewrite_writes_no_shared_option_or_user() {
         node.ask("CONFIG SET requirepass first lfu-log-factor 2"),
         OK
     );
+    assert_eq!(node.ask("AUTH first"), OK);
     let mut node = node.share();
     node.edit("CLUSTER CONFIG-SET timeout 9 maxmemory 1gb requirepass second");
+    node.client = node.login("second");
     node.edit("ACL SETUSER app on >pw");
     let text = String::from_utf8(node.rig.plane.rewritten_config(b"timeout 5\n")).unwrap();
     assert!(
@@ -442,7 +508,9 @@ fn users_of_the_sentinel_port_stay_local() {
 #[test]
 fn passwords_appear_in_no_log_reply_or_document() {
     let mut node = Node::shared("slowlog-log-slower-than 0\nloglevel debug");
-    let monitor = node.rig.client();
+    node.edit("ACL SETUSER admin on >pw ~* &* +@all");
+    node.client = node.login("admin pw");
+    let monitor = node.login("admin pw");
     node.rig.ask(monitor, "MONITOR");
     let edits = [
         "CLUSTER CONFIG-SET timeout 9 requirepass hunter2",

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use shoal_sim::{DiskFault, HostId, Loss, World};
+use shoal_sim::{Connection, DiskFault, HostId, Loss, World};
 
 use super::login::log_in;
 use super::{
@@ -91,7 +91,11 @@ fn edit_is_in_force_on_every_node_when_it_is_acknowledged() {
     for session in &sessions {
         assert_eq!(text_on(&mut world, *session, &["AUTH", "app", "old"]), "OK");
     }
-    assert_eq!(set_user(&mut world, hosts[0], "app >new <old"), "OK");
+    assert_eq!(set_user(&mut world, hosts[0], "app >new"), "OK");
+    for session in &sessions {
+        assert_eq!(text_on(&mut world, *session, &["AUTH", "app", "new"]), "OK");
+    }
+    assert_eq!(set_user(&mut world, hosts[0], "app <old"), "OK");
     let share = ["CLUSTER", "CONFIG-SET", "maxmemory-samples", "9"];
     assert_eq!(text(&mut world, hosts[1], &share), "OK");
     let load = ["FUNCTION", "LOAD", LIBRARY];
@@ -105,7 +109,7 @@ fn edit_is_in_force_on_every_node_when_it_is_acknowledged() {
         assert!(!accepts(&mut world, *host, "app", "old"));
         let option = text(&mut world, *host, &["CONFIG", "GET", "maxmemory-samples"]);
         assert_eq!(option, "maxmemory-samples 9");
-        assert_eq!(version(&mut world, *host), 5);
+        assert_eq!(version(&mut world, *host), 6);
     }
 }
 
@@ -580,7 +584,12 @@ fn config_get_shows_no_requirepass_that_has_been_replaced() {
 fn waiting_edit_of_a_revoked_user_changes_nothing() {
     let mut world = shared(19);
     let host = world.hosts()[0];
-    for revocation in [["DELUSER", "app", "app"], ["SETUSER", "app", "-acl"]] {
+    for revocation in [
+        ["DELUSER", "app", "app"],
+        ["SETUSER", "app", "-acl"],
+        ["SETUSER", "app", "off"],
+        ["SETUSER", "app", "<secret"],
+    ] {
         assert_eq!(set_user(&mut world, host, "app on >secret +@all"), "OK");
         let [admin, app] = [(); 2].map(|()| world.connect(host).unwrap());
         assert_eq!(text_on(&mut world, app, &["AUTH", "app", "secret"]), "OK");
@@ -827,35 +836,132 @@ fn node_that_learns_of_a_revocation_late_closes_the_clients_of_that_user() {
     }
 }
 
-#[test]
-fn thawed_node_closes_a_login_that_was_revoked_during_its_freeze() {
-    assert_late_login_is_closed(World::suspend_process, World::resume_process);
+/// Connects to `host`, and sends `commands`, none of which may fail.
+fn prepare(world: &mut World, host: HostId, commands: &[&str]) -> Connection {
+    let connection = world.connect(host).unwrap();
+    for command in commands {
+        let reply = text_on(world, connection, &Vec::from_iter(command.split(' ')));
+        assert!(!reply.starts_with('-'), "{command}: {reply}");
+    }
+    connection
 }
 
-#[test]
-fn node_closes_a_login_that_was_revoked_during_a_long_command() {
-    assert_late_login_is_closed(World::suspend_data_plane, World::resume_data_plane);
-}
-
-#[track_caller]
-fn assert_late_login_is_closed(
-    suspend: fn(&mut World, HostId),
-    resume: fn(&mut World, HostId) -> Result<(), shoal_sim::SimError>,
-) {
-    let mut world = shared(34);
-    let (first, frozen) = (world.hosts()[0], world.hosts()[3]);
-    assert_eq!(set_user(&mut world, first, "app on >old +@all"), "OK");
-    let (session, id) = (world.connect(frozen).unwrap(), world.id_of(frozen).unwrap());
-    suspend(&mut world, frozen);
-    wait_for(&mut world, "the failure", |world| {
+fn await_failure(world: &mut World, host: HostId) {
+    let (first, id) = (world.hosts()[0], world.id_of(host).unwrap());
+    wait_for(world, "the failure", |world| {
         world.gossip(first).unwrap().node(&id).unwrap().is_failed()
     });
-    assert_eq!(set_user(&mut world, first, "app resetpass >new"), "OK");
-    world.send(session, b"AUTH app old\r\n");
-    resume(&mut world, frozen).unwrap();
-    wait_for(&mut world, "the close", |world| {
-        !world.is_connected(session)
+}
+
+#[test]
+fn revocation_closes_exactly_the_clients_that_could_not_log_in_again() {
+    let mut world = shared(35);
+    let hosts = world.hosts();
+    let rules = "app on >old >new +@all";
+    assert_eq!(set_user(&mut world, hosts[0], rules), "OK");
+    let mut open = |commands| {
+        Vec::from_iter(
+            hosts
+                .iter()
+                .map(|host| prepare(&mut world, *host, commands)),
+        )
+    };
+    let mut remaining = vec![
+        ("app <old", open(&["AUTH app old"][..])),
+        ("app -monitor", open(&["AUTH app new", "MONITOR"])),
+        ("app off", open(&["AUTH app old", "AUTH app new"])),
+        ("default >secret", open(&["PING"])),
+    ];
+    while !remaining.is_empty() {
+        let (rules, revoked) = remaining.remove(0);
+        assert_eq!(set_user(&mut world, hosts[1], rules), "OK");
+        assert!(
+            revoked.iter().all(|client| !world.is_connected(*client)),
+            "{rules}"
+        );
+        let mut others = remaining.iter().flat_map(|(_, clients)| clients);
+        assert!(others.all(|client| world.is_connected(*client)), "{rules}");
+    }
+}
+
+#[test]
+fn thawed_node_serves_no_login_that_was_revoked_during_its_freeze() {
+    for freeze in [World::suspend_process, World::suspend_data_plane] {
+        let mut world = shared(34);
+        let (first, frozen) = (world.hosts()[0], world.hosts()[3]);
+        let rules = "app on >old >kept ~* &* +@all";
+        assert_eq!(set_user(&mut world, first, rules), "OK");
+        let requests = [
+            (&[][..], "AUTH app old\r\n"),
+            (&["AUTH app old"], "DBSIZE\r\n"),
+            (&["AUTH app old"], "ACL SETUSER late on >pw +@all\r\n"),
+            (&["AUTH app old", "SUBSCRIBE news"], ""),
+            (&["AUTH app old", "MONITOR"], ""),
+        ];
+        let revoked =
+            requests.map(|(setup, request)| (prepare(&mut world, frozen, setup), request));
+        let reader = prepare(&mut world, frozen, &["AUTH app kept"]);
+        let subscriber = prepare(&mut world, frozen, &["AUTH app kept", "SUBSCRIBE news"]);
+        freeze(&mut world, frozen);
+        assert_eq!(set_user(&mut world, first, "app <old >new"), "OK");
+        text(&mut world, first, &["PUBLISH", "news", "secret"]);
+        let newcomer = world.connect(frozen).unwrap();
+        let valid = [(reader, "PING\r\n"), (newcomer, "AUTH app new\r\n")];
+        for (client, request) in revoked.iter().chain(&valid) {
+            world.send(*client, request.as_bytes());
+        }
+        world.resume_process(frozen).unwrap();
+        run(&mut world, 2000);
+
+        assert!(world.receive(revoked[0].0).starts_with(b"-WRONGPASS"));
+        for (client, request) in &revoked[1..] {
+            assert_eq!(world.receive(*client), b"", "{request}");
+            assert!(!world.is_connected(*client), "{request}");
+        }
+        assert!(!accepts(&mut world, first, "late", "pw"));
+        assert_eq!(world.receive(reader), b"+PONG\r\n");
+        assert_eq!(world.receive(newcomer), b"+OK\r\n");
+        assert!(world.is_connected(subscriber));
+    }
+}
+
+#[test]
+fn thawed_node_without_a_majority_closes_its_clients() {
+    let mut world = shared(36);
+    let (hosts, frozen) = (world.hosts(), world.hosts()[3]);
+    assert_eq!(set_user(&mut world, hosts[0], "app on >old +@all"), "OK");
+    let [busy, idle] = [(); 2].map(|()| prepare(&mut world, frozen, &["AUTH app old"]));
+    world.suspend_process(frozen);
+    await_failure(&mut world, frozen);
+    assert_eq!(set_user(&mut world, hosts[0], "app off"), "OK");
+    world.network_mut().isolate(frozen, hosts[..3].to_vec());
+    world.resume_process(frozen).unwrap();
+    let reply = text_on(&mut world, busy, &["ACL", "LIST"]);
+    assert!(reply.contains("cannot confirm its users"), "{reply}");
+    assert!(!world.is_connected(busy) && !world.is_connected(idle));
+    assert_eq!(as_node(&mut world, frozen, "PING"), "PONG");
+}
+
+#[test]
+fn node_that_was_cut_off_serves_no_data_to_a_revoked_login() {
+    let mut world = cluster(37, 4, 2, "cluster-allow-reads-when-down no\n");
+    await_version(&mut world, 1);
+    let (hosts, lone) = (world.hosts(), world.hosts()[3]);
+    assert_eq!(set_user(&mut world, hosts[0], "app on >old ~* +@all"), "OK");
+    let client = prepare(&mut world, lone, &["AUTH app old", "READONLY"]);
+    world.network_mut().isolate(lone, hosts[..3].to_vec());
+    await_failure(&mut world, lone);
+    assert_eq!(set_user(&mut world, hosts[0], "app off"), "OK");
+    wait_for(&mut world, "the expiry", |world| {
+        refuses_logins(world, lone)
     });
+    world.network_mut().heal();
+    while world.is_connected(client) {
+        world.send(client, b"GET a\r\nGET b\r\n");
+        let replies = String::from_utf8(world.receive(client)).unwrap();
+        assert!(!replies.contains('$'), "{replies}");
+        world.run_for(Duration::from_micros(200)).unwrap();
+    }
 }
 
 #[test]

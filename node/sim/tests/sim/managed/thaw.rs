@@ -98,7 +98,8 @@ fn postponed_write_fails_if_the_disk_hangs_after_the_thaw() {
     world.advance_ms(8000);
     world.resume_process(primary).unwrap();
     world.advance_ms(7000);
-    assert!(world.read(client).starts_with("-CLUSTERDOWN"));
+    // The node cannot save the newer record, without which it cannot confirm its users.
+    assert!(world.read(client).starts_with("-LOADING"));
 }
 
 #[test]

@@ -5,6 +5,7 @@
 //! `Flags::ACL_RESTRICTED` indicates.
 
 pub(crate) mod commands;
+mod credential;
 mod effects;
 mod file;
 mod inherited;
@@ -20,7 +21,7 @@ use shoal_acl::{
     UserFlags, Users,
 };
 use shoal_config::{Config, options, read_text};
-use shoal_relay::ClientState;
+use shoal_relay::{ClientFlags, ClientState};
 
 use self::rollback::PasswordRollback;
 use super::management::loading_error;
@@ -28,6 +29,7 @@ use super::pubsub::Topic;
 use super::{Clients, Flags, Session};
 use crate::data_plane::base::{Call, ClientId, LogLevel, Outbox, Redaction, encoded_len, path_of};
 
+pub(crate) use credential::Credential;
 pub(crate) use effects::{implied_commands, may_run, ordinary_commands};
 pub(crate) use file::AclFile;
 pub(crate) use permissions::{Permissions, check, is_extra};
@@ -52,17 +54,6 @@ pub(crate) struct Access {
     rollback: Option<PasswordRollback>,
     /// The error for every login, while the cluster may have revoked it without this node.
     login_refusal: Option<String>,
-}
-
-/// How a managed node has learned of new users.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Arrival {
-    /// They succeed the present ones. As in Redis, a changed password ends no login.
-    InTime,
-    /// The node has skipped a version, in which a user may have been deleted and created again.
-    Skipped,
-    /// The node was out of contact, and may have admitted logins that were revoked already.
-    Late,
 }
 
 /// Counts of ACL denials by reason.
@@ -222,39 +213,58 @@ impl Access {
         !self.is_sentinel_port && clients.forwards_edits(clients.flags_of(client))
     }
 
-    /// Replaces all users with those that a managed cluster shares. `issuer` is logged in as a node.
+    /// Replaces all users with those that a managed cluster shares, and returns the former ones if
+    /// they differ. Unlike in Redis, this closes each client that could not log in again.
     ///
-    /// Unless they arrive in time, the clients of each user that has lost a way to log in are closed.
+    /// `issuer` is logged in as a node.
     pub(crate) fn replace_users(
         &mut self,
         users: Users,
-        arrival: Arrival,
         issuer: ClientId,
         clients: &mut Clients,
         outbox: &mut Outbox,
-    ) {
-        if !self.users.iter().eq(users.iter()) {
-            let old = core::mem::replace(&mut self.users, users);
-            self.users_replaced(&old, issuer, clients, outbox);
-            let is_suspect = |name: &[u8]| match arrival {
-                Arrival::InTime => false,
-                Arrival::Skipped => name != b"default",
-                Arrival::Late => true,
-            };
-            let is_revoked = |before: &&Arc<User>| {
-                let after = self.users.get(before.name());
-                is_suspect(before.name()) && after.is_none_or(|after| loses_login(before, after))
-            };
-            let names =
-                Vec::from_iter(old.iter().filter(is_revoked).map(|user| user.name().into()));
-            users_removed(self, &names, issuer, clients, outbox);
-            // Such a client may have moved to the primary with its login.
-            if arrival == Arrival::Late && !names.is_empty() {
-                let is_relayed = |session: &&Session| session.flags.contains(Flags::RELAYING);
-                let relayed = clients.iter().filter(is_relayed).map(|session| session.id);
-                close_all(&Vec::from_iter(relayed), issuer, clients, outbox);
+    ) -> Option<Users> {
+        let has_changed = !self.users.iter().eq(users.iter());
+        let old = has_changed.then(|| core::mem::replace(&mut self.users, users));
+        if let Some(old) = &old {
+            self.users_replaced(old, issuer, clients, outbox);
+        }
+        // A local change before the first shared settings may have revoked a login too.
+        let is_revoked = |session: &Session| {
+            let user = self.users.get(session.user.name());
+            !(session.flags).intersects(Flags::UNAUTHENTICATED | Flags::INTERNAL)
+                && user.is_some_and(|user| loses_access(session, user))
+        };
+        self.end_logins(is_revoked, issuer, clients, outbox);
+        old
+    }
+
+    /// Closes the clients for which `is_revoked` holds, and discards their unsent output.
+    ///
+    /// Returns `true` if `issuer` is among them, which the caller must close after its reply.
+    fn end_logins(
+        &self,
+        is_revoked: impl Fn(&Session) -> bool,
+        issuer: ClientId,
+        clients: &mut Clients,
+        outbox: &mut Outbox,
+    ) -> bool {
+        // A closing client that does not read would keep its connection and its replies.
+        let is_open =
+            |session: &Session| !session.is_closing() || clients.has_last_replies(session.id);
+        let revoked = (clients.iter())
+            .filter(|session| self.governs(session) && is_open(session) && is_revoked(session));
+        let to_close = Vec::from_iter(revoked.map(|session| session.id));
+        for id in &to_close {
+            // Remove all permissions before closing the client. A closed client in the middle of
+            // `EXEC` still runs its remaining commands, so those commands must be denied.
+            if let Some(session) = clients.get_mut(*id) {
+                let without_rights = User::new(session.user.name(), Policy::default());
+                session.become_user(&Arc::new(without_rights));
+                session.flags.insert(Flags::UNAUTHENTICATED);
             }
         }
+        close_all(&to_close, issuer, clients, outbox)
     }
 
     /// Returns the error for a client that has not logged in, while no client can.
@@ -409,6 +419,7 @@ impl Access {
     pub(crate) fn make_default(&self, session: &mut Session) {
         let user = self.users.default_user();
         session.become_user(user);
+        session.info.credential = Credential::None;
         let is_open = user.accepts_any_password() && self.login_refusal.is_none();
         session.flags.set(Flags::UNAUTHENTICATED, !is_open);
     }
@@ -443,6 +454,7 @@ impl Access {
         });
         if let (Some(user), Some(session)) = (user, clients.get_mut(call.client)) {
             session.become_user(&user);
+            session.info.credential = Credential::of_password(password);
             session.flags.remove(Flags::UNAUTHENTICATED);
             if session.flags.contains(Flags::ONE_SERVER) {
                 session.info.password = Some(password.into());
@@ -479,6 +491,7 @@ impl Access {
         let mut users = names.iter().filter_map(|name| self.users.get(name));
         if let Some(user) = users.find(|user| !user.flags().contains(UserFlags::OFF)) {
             session.become_user(user);
+            session.info.credential = Credential::Certificate;
             session.flags.remove(Flags::UNAUTHENTICATED);
             let login = || Event::login(Some(user.name()), clients.peer_addr(client), true);
             outbox.record(|| login().with_origin(b"certificate"));
@@ -494,8 +507,8 @@ impl Access {
         self.record_denial(entry);
     }
 
-    /// Gives a session the user with which its client has logged in on another node. As on one
-    /// server, a changed password does not end a login. Fails if the user is gone.
+    /// Gives a session the user with which its client has logged in on another node. Fails if that
+    /// login has been revoked since.
     pub(crate) fn restore_login(
         &self,
         clients: &mut Clients,
@@ -507,8 +520,13 @@ impl Access {
             true => clients.log_in_node(client, state.password.as_ref()?)?,
             false => Arc::clone(self.users.get(&state.user)?),
         };
+        let credential = Credential::of_state(state);
+        if !state.flags.contains(ClientFlags::UNAUTHENTICATED) && !credential.is_valid_for(&user) {
+            return None;
+        }
         let session = clients.get_mut(client)?;
         session.become_user(&user);
+        session.info.credential = credential;
         session.flags.set(Flags::NODE, is_node);
         Some(())
     }
@@ -571,22 +589,8 @@ fn users_removed(
     clients: &mut Clients,
     outbox: &mut Outbox,
 ) -> bool {
-    let is_removed = |session: &&Session| {
-        access.governs(session)
-            && !session.is_closing()
-            && names.iter().any(|name| name == session.user.name())
-    };
-    let to_close: Vec<ClientId> = clients.iter().filter(is_removed).map(|it| it.id).collect();
-    for id in &to_close {
-        // Remove all permissions before closing the client. A closed client in the middle of `EXEC`
-        // still runs its remaining commands, so those commands must be denied.
-        if let Some(session) = clients.get_mut(*id) {
-            let without_rights = User::new(session.user.name(), Policy::default());
-            session.become_user(&Arc::new(without_rights));
-            session.flags.insert(Flags::UNAUTHENTICATED);
-        }
-    }
-    close_all(&to_close, issuer, clients, outbox)
+    let is_removed = |session: &Session| names.iter().any(|name| name == session.user.name());
+    access.end_logins(is_removed, issuer, clients, outbox)
 }
 
 fn close_all(
@@ -597,7 +601,7 @@ fn close_all(
 ) -> bool {
     for id in to_close.iter().filter(|id| **id != issuer) {
         if !clients.close_after_edit(*id) {
-            clients.close_now(*id, outbox);
+            clients.force_close(*id, outbox);
         }
     }
     to_close.contains(&issuer)
@@ -612,12 +616,12 @@ fn belongs_to(session: &Session, changed: &Changed) -> bool {
     }
 }
 
-/// Returns whether `after` refuses a password that `before` accepts.
-fn loses_login(before: &User, after: &User) -> bool {
-    let is_on = |user: &User| !user.flags().contains(UserFlags::OFF);
-    let keeps_passwords = !before.accepts_any_password()
-        && (before.passwords().iter()).all(|it| after.passwords().contains(it));
-    is_on(before) && !(after.accepts_any_password() || is_on(after) && keeps_passwords)
+/// Returns whether `user` refuses the session's login, or the command that feeds it all writes.
+fn loses_access(session: &Session, user: &User) -> bool {
+    let has = |flag| session.flags.contains(flag);
+    !session.info.credential.is_valid_for(user)
+        || (has(Flags::MONITOR) && !may_run(user, "monitor"))
+        || (has(Flags::REPLICA) && !may_run(user, "psync") && !may_run(user, "sync"))
 }
 
 /// Returns whether the session is subscribed to a channel or pattern that `after` forbids.

@@ -2,7 +2,8 @@
 //! running.
 //!
 //! Written immediately, such a message could land in the middle of the command's reply, or be
-//! discarded together with a reply that `CLIENT REPLY` suppresses.
+//! discarded together with a reply that `CLIENT REPLY` suppresses. Messages also wait here while the
+//! node cannot tell whether their client's login is still valid.
 
 use std::collections::BTreeMap;
 
@@ -18,6 +19,8 @@ pub(crate) struct PendingPushes {
     /// a script may change the session's version temporarily.
     executing: Option<(ClientId, Version)>,
     waiting: BTreeMap<ClientId, Vec<u8>>,
+    /// Whether the node's users may be outdated.
+    pub(crate) are_users_in_doubt: bool,
 }
 
 impl PendingPushes {
@@ -38,9 +41,15 @@ impl PendingPushes {
             Some((client, version)) if client == session.id => Some(version),
             _ => {
                 let executing = session.flags.contains(Flags::EXECUTING);
-                executing.then_some(session.version)
+                (executing || self.withholds(session.flags)).then_some(session.version)
             }
         }
+    }
+
+    /// Returns whether a client with `flags` must receive no new data, because its login may have
+    /// been revoked.
+    pub(crate) const fn withholds(&self, flags: Flags) -> bool {
+        self.are_users_in_doubt && flags.depends_on_users()
     }
 
     /// Buffers a push message until the client's current reply is complete. Returns the message's

@@ -47,6 +47,7 @@ fn is_ready(plane: &DataPlane, client: ClientId) -> bool {
         let is_guest = session.flags.contains(Flags::GUEST);
         session.is_between_commands()
             && !plane.clients.withholds_output(client)
+            && !plane.clients.has_withheld_pushes(client)
             && !(is_guest && session.unsent() > LAST_OUTPUT_MAX)
     })
 }

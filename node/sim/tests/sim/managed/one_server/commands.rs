@@ -7,7 +7,9 @@ use shoal_sim::{Connection, HostId, World};
 
 use super::super::login::log_in;
 use super::super::{SECRET, unfounded};
-use super::{CLOSED, CONF, Client, SYNCHRONOUS, cluster, encode, roles, settle, text, wait_for};
+use super::{
+    CLOSED, CONF, Client, SYNCHRONOUS, cluster, encode, fail_over, roles, settle, text, wait_for,
+};
 
 #[test]
 fn every_node_presents_the_primary_as_a_standalone_server() {
@@ -228,23 +230,31 @@ fn transaction_with_edits_finishes_after_its_client_has_left() {
 }
 
 #[test]
-fn readonly_keeps_a_client_that_could_not_log_in_at_the_proxy() {
+fn direct_and_relayed_clients_are_closed_when_their_password_is_removed() {
     let mut world = cluster(2, "");
     let (hosts, world) = (roles(&world), &mut world);
-    let setup = ["ACL SETUSER default >password", "READONLY", "GET a"];
-    let client = Client::prepare(world, hosts[1], &setup);
-    assert!(world.take_departure(client.connection).is_none());
+    let grant = "ACL SETUSER app on >old >new +@all ~*";
+    let mut admin = Client::prepare(world, hosts[1], &[grant]);
+    let mut log_in = |command| hosts.map(|host| Client::prepare(world, host, &[command]));
+    let (revoked, valid) = (log_in("AUTH app old"), log_in("AUTH app new"));
+    fail_over(world, hosts[1]);
+    admin.expect(world, &[("ACL SETUSER app <old", "OK")]);
+    for (mut revoked, mut valid) in revoked.into_iter().zip(valid) {
+        assert_eq!(revoked.next(world), CLOSED);
+        valid.expect(world, &[("ACL WHOAMI", "app")]);
+    }
 }
 
 #[test]
-fn readonly_keeps_a_client_whose_password_has_changed() {
+fn client_whose_primary_has_missed_its_revocation_is_closed_by_the_next() {
     let mut world = cluster(2, "");
     let (hosts, world) = (roles(&world), &mut world);
-    let login = ["ACL SETUSER app on >old +@all ~*", "AUTH app old"];
-    let setup = [&login[..], &["ACL SETUSER app <old >new", "READONLY"]].concat();
-    let mut client = Client::prepare(world, hosts[1], &setup);
-    client.expect(world, &[("GET a", "(nil)")]);
-    assert!(world.take_departure(client.connection).is_none());
+    let login = ["ACL SETUSER app on >old +@all ~*", "AUTH app old", "PING"];
+    let mut client = Client::prepare(world, hosts[1], &login);
+    world.suspend_process(hosts[0]);
+    let revocation = ["ACL", "SETUSER", "app", "resetpass", ">new"];
+    assert_eq!(text(world, hosts[2], &revocation), "OK");
+    assert_eq!(client.ask(world, "GET a"), CLOSED);
 }
 
 #[test]
