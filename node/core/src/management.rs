@@ -38,6 +38,9 @@ pub enum ToManager {
     /// The node has been frozen, blocked or cut off, and may have missed an edit of the shared
     /// settings. It holds its clients until [`FromManager::SettingsChecked`] returns this ticket.
     CheckSettings(Ticket),
+    /// Send this `CLIENT LIST` or `CLIENT KILL` to the proxies of the other members, and answer with
+    /// [`FromManager::ProxyClients`].
+    QueryProxies(Ticket, Vec<Bytes>),
 }
 
 /// A message from a manager to its node.
@@ -62,6 +65,15 @@ pub enum FromManager {
     LimitDatabases(Option<usize>),
     /// Ends [`ToManager::CheckSettings`]. The settings are current, unless the node refuses logins.
     SettingsChecked(Ticket),
+    /// The result of [`ToManager::QueryProxies`].
+    ProxyClients {
+        /// The ticket of the query.
+        ticket: Ticket,
+        /// The lines of `CLIENT LIST` for the selected clients.
+        lines: Vec<String>,
+        /// The members that have not answered, although they are not suspected of having failed.
+        silent: Vec<NodeId>,
+    },
 }
 
 /// What a node knows about its cluster. The registers have reached nodes.conf.

@@ -11,6 +11,7 @@ mod lock;
 mod manager;
 mod membership;
 mod output;
+mod proxies;
 mod runner;
 mod service;
 mod settings;

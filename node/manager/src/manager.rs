@@ -22,6 +22,7 @@ use crate::databases::Databases;
 use crate::links::Links;
 use crate::membership::{self, MembershipService, Repair};
 use crate::output::{Id, Outbox, Output};
+use crate::proxies::Proxies;
 use crate::service::{Input, Service};
 use crate::settings::{self, Settings};
 
@@ -70,6 +71,7 @@ impl Manager {
             Box::new(crate::lock::Lock::default()),
             Box::new(Autopilot::default()),
             Box::new(DatabaseLimit::default()),
+            Box::new(Proxies::default()),
         ];
         Ok(Self {
             services,
@@ -129,6 +131,7 @@ impl Manager {
                 self.check = Some(check);
                 Input::CheckSettings
             }
+            (ToManager::QueryProxies(ticket, args), _) => Input::QueryProxies(ticket, args),
             _ => return,
         };
         self.run(now, |cx| cx.inputs.push_back(input));

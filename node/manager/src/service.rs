@@ -2,8 +2,9 @@
 
 use core::net::IpAddr;
 
+use bytes::Bytes;
 use shoal_core::management::ManagerCommand;
-use shoal_core::ClientId;
+use shoal_core::{ClientId, Ticket};
 use shoal_record::Outcome;
 use shoal_slots::Instant;
 
@@ -55,6 +56,8 @@ pub(crate) enum Input {
     Timeout,
     /// The node holds its clients, because it may have missed an edit of the shared settings.
     CheckSettings,
+    /// The arguments of a `CLIENT LIST` or `CLIENT KILL` for the proxies of the other members.
+    QueryProxies(Ticket, Vec<Bytes>),
     Command(ManagerCommand),
     /// A client that has sent a command has disconnected.
     ClientClosed(ClientId),

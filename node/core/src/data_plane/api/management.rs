@@ -80,6 +80,11 @@ impl DataPlane {
                     access.refuse_logins(reason.as_deref(), &mut plane.clients, outbox);
                 }
                 FromManager::SettingsChecked(check) => stale_settings::handle_checked(plane, check),
+                FromManager::ProxyClients {
+                    ticket,
+                    lines,
+                    silent,
+                } => (plane.registry.proxy_queries).handle_answer(ticket, lines, silent, outbox),
                 FromManager::LimitDatabases(limit) => {
                     if let Some(management) = &mut plane.clients.management {
                         management.database_limit = limit;

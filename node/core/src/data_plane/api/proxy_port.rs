@@ -10,6 +10,7 @@ use crate::data_plane::base::{ClientId, PeerInfo, Rejected};
 use crate::data_plane::clients::reserve;
 use crate::data_plane::relay::ProxyPortStats;
 use crate::data_plane::workflows::{one_server, run_call};
+use crate::messages::Ticket;
 
 impl DataPlane {
     /// Returns whether new connections to `proxy-port` belong to [`Self::connect_proxy_port`], and
@@ -58,6 +59,20 @@ impl DataPlane {
             departure = one_server::take_moved(plane, client);
         });
         departure
+    }
+
+    /// Declares that the driver runs a proxy, and handles [`DataEvent::QueryProxy`] and
+    /// [`DataEvent::UsersReplaced`]. `CLIENT LIST` and `CLIENT KILL` then cover the proxy's clients.
+    pub const fn attach_proxy(&mut self) {
+        self.registry.proxy_queries.has_proxy = true;
+    }
+
+    /// Completes a [`DataEvent::QueryProxy`] with a line of `CLIENT LIST` for each selected client.
+    pub fn handle_proxy_clients(&mut self, now: Now, ticket: Ticket, lines: Vec<String>) {
+        run_call(self, now, |plane| {
+            let queries = &mut plane.registry.proxy_queries;
+            queries.handle_answer(ticket, lines, Vec::new(), &mut plane.outbox);
+        });
     }
 
     /// Closes each connection to `proxy-port` once its current command is answered. A blocking

@@ -4,7 +4,9 @@ use core::ops::Range;
 use core::time::Duration;
 
 use bytes::Bytes;
+use shoal_acl::Users;
 use shoal_keyspace::LazyFreeQueue;
+use shoal_keyspace::shoal_commands::clients::ClientFilter;
 use shoal_resp::{ReplyWriter, Version};
 use shoal_slots::UnixMillis;
 
@@ -310,6 +312,24 @@ pub enum DataEvent {
     /// Stop serving a client of `connect_proxy_port`, call `take_moved_client`, and pass its
     /// connection to the proxy.
     MoveToProxy(ClientId),
+    /// Find the proxy's clients that `filter` selects, and call `handle_proxy_clients`. Occurs only
+    /// after `attach_proxy`.
+    QueryProxy {
+        /// The argument for `handle_proxy_clients`.
+        ticket: Ticket,
+        /// The conditions of `CLIENT LIST` or `CLIENT KILL`.
+        filter: ClientFilter,
+        /// Whether to close the clients.
+        kills: bool,
+    },
+    /// Close the proxy's clients whose login the shared settings have revoked. Occurs only after
+    /// `attach_proxy`.
+    UsersReplaced {
+        /// The former users.
+        before: Box<Users>,
+        /// The users that are now in force.
+        after: Box<Users>,
+    },
 }
 
 /// A handler with one method per [`DataEvent`], so that a driver cannot overlook a new event.
@@ -371,6 +391,10 @@ pub trait DataEventHandler {
     fn move_to_proxy(&mut self, client: ClientId) {
         self.close(client);
     }
+    /// Finds or closes clients of the proxy. See [`DataEvent::QueryProxy`].
+    fn query_proxy(&mut self, _ticket: Ticket, _filter: ClientFilter, _kills: bool) {}
+    /// Closes the proxy's revoked clients. See [`DataEvent::UsersReplaced`].
+    fn users_replaced(&mut self, _before: Users, _after: Users) {}
     /// Passes a message to the manager. See [`DataEvent::Manager`]. By default the node exits,
     /// because it would never serve a client.
     fn manager(&mut self, _message: ToManager) {
@@ -410,6 +434,12 @@ impl DataEvent {
             Self::Manager(message) => handler.manager(message),
             Self::Audit(event) => handler.audit(*event),
             Self::MoveToProxy(client) => handler.move_to_proxy(client),
+            Self::QueryProxy {
+                ticket,
+                filter,
+                kills,
+            } => handler.query_proxy(ticket, filter, kills),
+            Self::UsersReplaced { before, after } => handler.users_replaced(*before, *after),
             Self::Fatal { reason } => handler.fatal(reason),
             Self::Log { level, text } => handler.log(level, text),
         }

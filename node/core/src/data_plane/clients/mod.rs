@@ -25,6 +25,7 @@ pub(crate) mod overrides;
 pub(crate) mod pause;
 pub(crate) mod pending;
 pub(crate) mod portable;
+pub(crate) mod proxy_queries;
 pub(crate) mod pubsub;
 mod reconcile;
 pub(crate) mod redact;

@@ -3,6 +3,7 @@
 use super::acl::Access;
 use super::blocking::BlockedClients;
 use super::monitor::Monitors;
+use super::proxy_queries::ProxyQueries;
 use super::pubsub::PubSub;
 use super::tracking::Tracking;
 use super::transactions::WatchedKeys;
@@ -16,6 +17,7 @@ pub(crate) struct Registry {
     pub(crate) watched_keys: WatchedKeys,
     pub(crate) tracking: Tracking,
     pub(crate) monitors: Monitors,
+    pub(crate) proxy_queries: ProxyQueries,
 }
 
 impl Registry {
@@ -27,6 +29,7 @@ impl Registry {
             watched_keys: WatchedKeys::default(),
             tracking: Tracking::default(),
             monitors: Monitors::default(),
+            proxy_queries: ProxyQueries::default(),
         }
     }
 }

@@ -8,6 +8,7 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, Flow, Outcome, Reply, SYNTAX, Settings, encoded_len, is_word};
 use crate::data_plane::clients::acl::Access;
 use crate::data_plane::clients::line::describe;
+use crate::data_plane::clients::proxy_queries::Found;
 use crate::data_plane::clients::{Clients, Flags};
 use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::sentinel::{Sentinel, access_of};
@@ -36,7 +37,8 @@ pub(crate) struct ListContext<'a> {
 }
 
 /// `CLIENT LIST [filter value]...`.
-pub(crate) fn list(cx: ListContext<'_>, call: &Call<'_>) -> Outcome {
+pub(crate) fn list(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    let cx = ListContext::of(plane);
     let caller = cx.clients.flags_of(call.client);
     let access = access_of(caller, cx.sentinel.as_deref(), cx.access);
     let filter = parse_filter(call, access, cx.settings)?;
@@ -56,7 +58,20 @@ pub(crate) fn list(cx: ListContext<'_>, call: &Call<'_>) -> Outcome {
             text.extend([&info.to_string(), "\n"]);
         }
     }
-    Ok(Reply::Text(text))
+    let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
+    (plane.registry.proxy_queries).complete(call, filter, Found::Listed(text), clients, outbox)
+}
+
+/// `CLUSTER MANAGER CLIENTS CLIENT LIST|KILL [arg...]`: runs a command on the clients of this node's
+/// proxy, and returns their lines. The sender has checked the arguments and the permission.
+pub(super) fn query_proxy(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    let filter = ClientFilter::parse(call.args.slice(3..), usize::MAX, |_| true)?;
+    let (kills, lines) = (call.arg_is(4, "KILL"), Vec::new());
+    let (found, queries) = (
+        Found::Requested { kills, lines },
+        &mut plane.registry.proxy_queries,
+    );
+    queries.complete(call, filter, found, &mut plane.clients, &mut plane.outbox)
 }
 
 /// Parses the arguments of `CLIENT KILL` or `CLIENT LIST`, or returns the error reply.

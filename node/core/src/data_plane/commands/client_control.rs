@@ -11,6 +11,7 @@ use crate::data_plane::base::{Call, NOT_AN_INTEGER, Outcome, Reply};
 use crate::data_plane::clients::Flags;
 use crate::data_plane::clients::line::describe;
 use crate::data_plane::clients::pause::{Pause, PauseKind};
+use crate::data_plane::clients::proxy_queries::Found;
 use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::sentinel::access_of;
 use crate::data_plane::services::unblock;
@@ -48,15 +49,13 @@ pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
             upstream.link.request_snapshot();
         }
     }
-    let reply = match victims.len() + usize::from(primary) {
-        0 if filter.is_old_form() => return Err("ERR No such client".into()),
-        _ if filter.is_old_form() => Reply::Ok,
-        count => Reply::count(count),
+    let found = Found::Killed {
+        count: victims.len() + usize::from(primary),
+        is_old_form: filter.is_old_form(),
+        includes_caller: victims.contains(&call.client),
     };
-    if victims.contains(&call.client) {
-        return plane.clients.respond_and_close(call.client, reply).into();
-    }
-    Ok(reply)
+    let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
+    (plane.registry.proxy_queries).complete(call, filter, found, clients, outbox)
 }
 
 /// Returns whether a `CLIENT KILL` filter matches this replica's connection to its primary. An

@@ -9,7 +9,7 @@ use shoal_config::options;
 use shoal_rdb::Crc64;
 use shoal_slots::{DatabaseSet, Slot, ViewNode};
 
-use super::{persistence, shared_settings};
+use super::{client, persistence, shared_settings};
 use crate::data_plane::DataPlane;
 use crate::data_plane::base::{Call, Flow, NOT_AN_INTEGER, Outcome, Reply, ReplyWriterExt, SYNTAX};
 use crate::data_plane::clients::Flags;
@@ -66,6 +66,7 @@ pub(crate) fn request(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         return Err("NOPERM Only the user shoal-node may run CLUSTER MANAGER".into());
     }
     match &call.arg(2).unwrap_or_default().to_ascii_uppercase()[..] {
+        b"CLIENTS" => client::query_proxy(plane, call),
         b"DATABASES" => databases(plane, call),
         b"EXPORT" => shared_settings::export(plane, call),
         b"EDIT" => shared_settings::edit(plane, call),

@@ -143,7 +143,16 @@ pub(super) fn apply(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
             .chain(changed.map(|it| [b"user ", it.name()].concat()));
         record_applied(call, &Vec::from_iter(names), &mut plane.outbox);
     }
-    access.replace_users(users, call.client, &mut plane.clients, &mut plane.outbox);
+    let former = access.replace_users(users, call.client, &mut plane.clients, &mut plane.outbox);
+    if let Some(before) = former.filter(|_| plane.registry.proxy_queries.has_proxy) {
+        let (before, after) = (
+            Box::new(before),
+            Box::new(plane.registry.access.users().clone()),
+        );
+        plane
+            .outbox
+            .push(DataEvent::UsersReplaced { before, after });
+    }
     for warning in remarks.warnings {
         let warning = plane.outbox.redaction.text(warning);
         plane.outbox.log(

@@ -148,7 +148,9 @@ fn execute_queued(
         };
         plane.clients.set_flag(client, Flags::EXECUTING, true);
         // The commands that change the cluster are those that a script may not call.
-        let changes_cluster = attributes(spec).contains(Attributes::DENY_SCRIPT)
+        let queries = &plane.registry.proxy_queries;
+        let awaits_proxy = matches!(blocked, Blocked::Driver(ticket) if queries.is_running(ticket));
+        let changes_cluster = (attributes(spec).contains(Attributes::DENY_SCRIPT) && !awaits_proxy)
             || splits_transaction(plane.clients.flags_of(client), spec);
         match blocked {
             Blocked::Script => plane.gate.keep(running),
