@@ -43,6 +43,8 @@ pub(super) struct Machine {
     pub(super) lacked_majority: Option<Duration>,
     /// The last time at which the node was down or suspended, or the network was partitioned.
     pub(super) disturbed: Duration,
+    /// The time since which the data plane has been suspended, alone or with its process.
+    pub(super) frozen: Option<Duration>,
     /// The end of the last fault, which is in the future while that fault lasts.
     pub(super) faulted: Option<Duration>,
     /// The start of the first delay or failure of the disk. It is zero if the machine has lost files.
@@ -76,6 +78,8 @@ impl Machine {
         if !is_active(world, host) || world.network().is_partitioned() {
             self.disturbed = world.elapsed();
         }
+        let is_frozen = world.is_data_plane_suspended(host);
+        self.frozen = is_frozen.then(|| self.frozen.unwrap_or(world.elapsed()));
         let has_keys = world
             .data(host)
             .is_some_and(|it| it.keyspace().total_keys() > 0);

@@ -15,8 +15,8 @@ use crate::harness::known;
 use crate::harness::plan::Plan;
 use crate::harness::setup::{Caution, Management, Persistence, Policy, Setup};
 use crate::harness::workloads::{
-    self, Archived, Backups, Collections, Edits, Filler, Lists, PROXY_USER, Proxied, Scratch,
-    Sizes, Specimens, Tally, Units, Unsharded, Witnesses, Workloads,
+    self, Archived, Backups, Collections, Edits, Filler, Lists, PROXY_USER, Proxied, Revocations,
+    Scratch, Sizes, Specimens, Tally, Units, Unsharded, Witnesses, Workloads,
 };
 
 /// A randomized run that combines all features, and checks that no node destroys the last copy of
@@ -285,6 +285,7 @@ fn start_workloads(
     }
     if is_managed {
         all.push(Box::new(Edits::default()));
+        all.push(Box::new(Revocations::default()));
     }
     if let Some(archived) = archived {
         all.push(Box::new(archived));

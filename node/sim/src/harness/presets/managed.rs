@@ -10,7 +10,7 @@ use super::*;
 use crate::harness::cluster::Cluster;
 use crate::harness::recovery::{find_problem, recover};
 use crate::harness::run::Run;
-use crate::harness::workloads::{Edits, Lists, Witnesses};
+use crate::harness::workloads::{Edits, Lists, Revocations, Witnesses};
 
 /// The number of grace periods for which a cluster at its target must not write to disk.
 const STILL_PERIODS: u32 = 3;
@@ -35,6 +35,7 @@ const ISOLATION_ODDS: u64 = 7;
 ///   majority of the voters.
 /// - No client's login is rejected, and no acknowledged edit of the settings is lost. A node that
 ///   restarts within reach of the voters never serves with outdated passwords.
+/// - A node that was frozen during a revocation serves no request of the revoked login.
 /// - After the faults, the cluster reaches its target, and then writes nothing to disk for three
 ///   grace periods.
 #[derive(Clone, Debug)]
@@ -101,6 +102,7 @@ impl ManagedRun {
                 Box::new(witnesses),
                 Box::new(Lists::logged_in(cluster, 4)?),
                 Box::new(Edits::default()),
+                Box::new(Revocations::default()),
             ])
         });
         plan.finish = check_stillness;

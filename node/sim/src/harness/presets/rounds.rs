@@ -110,6 +110,42 @@ pub(super) fn insert_actions(schedule: &mut Vec<Entry>, setup: &Setup, draw: &mu
             }
         }
     }
+    // Runs without any fault have stricter checks.
+    let is_late_fault =
+        |entry: &Entry| matches!(entry.incident, Incident::Fault(_)) && !entry.is_early;
+    if let Some(index) = schedule.iter().rposition(is_late_fault)
+        && setup.management.is_some()
+        && !setup.is_unattended
+        && draw.one_in(2)
+    {
+        let next = schedule[index..].iter().skip(1);
+        // An entry with a trigger may be aimed at a state that its predecessor causes.
+        let aimed = next.take_while(|entry| entry.trigger.is_some()).count();
+        let index = index + 1 + aimed;
+        schedule.splice(index..index, draw_revocation(setup, draw));
+    }
+}
+
+/// Freezes a node for so long that a revocation is acknowledged without it.
+fn draw_revocation(setup: &Setup, draw: &mut Draw) -> [Entry; 3] {
+    let timeout = setup.node_timeout();
+    let grant = Entry {
+        trigger: Some(Trigger::Success),
+        ..Mix::new(Vec::new(), timeout).entry(GrantLogin, draw)
+    };
+    let freeze = Entry {
+        incident: StallProcess.into(),
+        trigger: None,
+        pause: timeout,
+        lasts: timeout * draw.pick(&[2, 3, 5, 8]),
+        ..grant
+    };
+    let revocation = Entry {
+        incident: RevokeLogin.into(),
+        pause: timeout * draw.below(2),
+        ..freeze
+    };
+    [grant, freeze, revocation]
 }
 
 /// Returns the operations and the faults that suit a cluster. Repeated elements are more likely.

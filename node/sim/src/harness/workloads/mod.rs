@@ -17,6 +17,7 @@ mod pipeline;
 mod proxy;
 mod queue;
 mod resharding;
+mod revocations;
 mod scratch;
 mod specimens;
 mod tally;
@@ -50,6 +51,7 @@ use pipeline::Pipeline;
 pub(super) use proxy::{PROXY_USER, Proxied};
 use queue::Queue;
 pub(super) use resharding::Resharded;
+pub(super) use revocations::Revocations;
 pub(super) use scratch::Scratch;
 pub(super) use specimens::Specimens;
 pub(super) use tally::Tally;
@@ -70,6 +72,10 @@ pub(super) enum Action {
     EditSettings,
     /// Changes a user or an option with `shoal apply`, which may be killed.
     ApplyFile,
+    /// Creates a user, and connects its clients to every member.
+    GrantLogin,
+    /// Deletes or disables that user, or replaces its password.
+    RevokeLogin,
     /// Restores a time that the archive has reached.
     Restore,
     /// Reads a node for a later import.

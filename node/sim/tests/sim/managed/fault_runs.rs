@@ -17,9 +17,10 @@ const SEEDS: u64 = 100;
 /// The number of failed runs whose log is printed.
 const LOGS_MAX: usize = 20;
 /// Events that each half of the full tier must have.
-const COVERED: [&str; 17] = [
+const COVERED: [&str; 18] = [
     "check: a linearizable list",
     "check: revoked password after a start",
+    "check: revoked login at a frozen node",
     "check: every member has an edit",
     "fault: StallProcess",
     "fault: Destroy",

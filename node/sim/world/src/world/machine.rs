@@ -438,6 +438,12 @@ impl World {
         self.resume_data_plane(host)
     }
 
+    /// Returns whether the node's data plane is suspended, alone or with its process.
+    #[must_use]
+    pub fn is_data_plane_suspended(&self, host: HostId) -> bool {
+        self.node(host).is_some_and(|node| node.is_data_suspended())
+    }
+
     /// Returns whether [`Self::suspend_process`] has frozen the node's process.
     #[must_use]
     pub fn is_process_suspended(&self, host: HostId) -> bool {
