@@ -19,6 +19,7 @@ mod allocator;
 mod block_on;
 mod builder;
 mod bus;
+mod bus_auth;
 mod cli;
 mod clients;
 mod config_file;

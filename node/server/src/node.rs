@@ -222,6 +222,8 @@ impl Node {
         connector: Connector,
         changed_options: mpsc::UnboundedSender<options::Changed>,
     ) -> Result<(Rc<Data>, Listeners), StartError> {
+        let cluster_auth_file = crate::bus_auth::load(&mut self.builder.config)
+            .map_err(|text| StartErrorKind::Config.error(text))?;
         let (config, clock) = (self.builder.config.clone(), self.clock);
         container::check_databases(&config).map_err(|text| StartErrorKind::Config.error(text))?;
         let file = config
@@ -257,6 +259,7 @@ impl Node {
         let config_file = self.builder.config_file.clone();
         let mut info = stats::process_info(config_file.as_deref().and_then(|path| path.to_str()));
         info.listeners = listeners::info_lines(&config);
+        info.cluster_auth_file = cluster_auth_file;
         info.supervised = self.builder.supervisor.name();
         let (lanes, from_disk) = Lanes::start(&config, clock)
             .map_err(|error| StartError::cannot_start("the disk threads", error))?;

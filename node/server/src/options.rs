@@ -141,6 +141,7 @@ async fn apply(
             let served = data.io.metrics.serve(config, &mut Ports::default());
             served.map_err(|error| error.to_string())?;
         }
+        Concern::BusAuth => crate::bus_auth::store(config)?,
         Concern::IoThreads => data.use_io_threads(config)?,
         // `apply_all` updates the proxy and the process title whenever options change.
         Concern::ProcessTitle => {}

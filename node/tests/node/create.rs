@@ -3,7 +3,7 @@
 use std::process::{Command, Stdio};
 
 use crate::harness::cluster::{Cluster, Node, run_to_end, wait_long};
-use crate::harness::{Server, free_port, run_shoal as run, shoal};
+use crate::harness::{Server, expect_success, free_port, run_shoal as run, shoal};
 
 fn addresses(nodes: &[Node]) -> Vec<String> {
     nodes.iter().map(Node::address).collect()
@@ -218,4 +218,45 @@ fn create_and_ping_with_json_print_one_object_per_line() {
         "{pinged:?}"
     );
     assert_eq!(pinged[2]["event"], "error");
+}
+
+#[test]
+fn created_cluster_keeps_strangers_off_its_bus_after_restarts_and_passes_on_its_secret() {
+    let mut nodes = start(3, &["repl-diskless-sync-delay 0"]);
+    let all = addresses(&nodes);
+    let output = expect_success(create(&all[..2], &[]));
+    let added = expect_success(run(&["add-replica", &all[0], &all[2], "--yes"]));
+    assert!(!added.contains("differs from"), "{added}");
+    let option = |node: &Node, name| node.text(&["CONFIG", "GET", name]).replace(name, "");
+    let secret = option(&nodes[0], "cluster-auth-secret");
+    assert!(secret.len() >= 64 && !output.contains(&secret[secret.len() - 32..]));
+    for node in &mut nodes {
+        node.kill();
+        node.restart();
+        assert_contains!(option(node, "cluster-auth"), "require");
+        assert_eq!(option(node, "cluster-auth-secret"), secret);
+    }
+    let cluster = Cluster { nodes };
+    cluster.wait_until_healthy();
+
+    let (member, stranger) = (&cluster.nodes[0], Node::start(shoal(), &[]));
+    stranger.ok(&["CLUSTER", "MEET", "127.0.0.1", &member.port.to_string()]);
+    wait_long("the refusal", || {
+        member.log().contains("failed cluster bus authentication")
+    });
+    assert_eq!(member.view().unwrap().0.len(), 3);
+}
+
+#[test]
+fn created_cluster_has_an_open_bus_on_request_or_if_a_node_would_lose_the_secret() {
+    for (lines, flags) in [
+        (&[][..], &["--open-bus"][..]),
+        (&["cluster-auth-secret 0123456789abcdef"][..], &[][..]),
+    ] {
+        let nodes = [Node::start(shoal(), &[]), Node::start(shoal(), lines)];
+        expect_success(create(&addresses(&nodes), flags));
+        for node in &nodes {
+            assert_contains!(node.text(&["CONFIG", "GET", "cluster-auth"]), "off");
+        }
+    }
 }

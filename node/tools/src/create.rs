@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use clap::{Args, Parser};
 use serde_json::json;
-use shoal_lifecycle::{Action, Blueprint, Config, Goal, Node, Operation, State, Summary};
+use shoal_lifecycle::{
+    Action, Blueprint, BusSecret, Config, Goal, Node, Operation, State, Summary,
+};
 
 use crate::console::{Console, ConsoleOptions};
 use crate::remote::{Access, Address, Endpoints, Login, OperationDriver};
@@ -34,6 +36,9 @@ pub(crate) struct Options {
     voters: u16,
     #[command(flatten)]
     sync: SyncOptions,
+    /// Do not authenticate the bus of a new cluster, so that Redis and Valkey nodes can join later.
+    #[arg(long)]
+    open_bus: bool,
     /// Time to wait for the nodes to start.
     #[arg(long, value_name = "SECONDS", default_value_t = 0)]
     wait: u32,
@@ -77,12 +82,19 @@ pub fn main() -> ExitCode {
     blueprint.nodes = Vec::from_iter(nodes.map(|it| it.address.clone().into()));
     blueprint.start_timeout = Duration::from_secs(options.wait.into());
     ConsoleOptions::without_plan(options.json).run(async |console| {
+        blueprint.bus_secret = (!options.open_bus).then(random_secret).transpose()?;
         let (access, print) = (
             options.login.prepare(options.nodes[0].first())?,
             console.printer(),
         );
         Ok(show(&form(access, blueprint, print, print).await?, console))
     })
+}
+
+fn random_secret() -> Result<BusSecret, String> {
+    let mut bytes = [0; 32];
+    getrandom::fill(&mut bytes).map_err(|error| format!("Cannot generate a secret: {error}"))?;
+    Ok(BusSecret::new(bytes))
 }
 
 /// Brings the nodes of `blueprint`, which has at least one, to [`Goal::Create`]. Passes the notes

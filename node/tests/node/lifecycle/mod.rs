@@ -365,7 +365,10 @@ fn slots_move_to_valkey_key_by_key_if_several_databases_are_in_use() {
     let conf = [&CONF[..], &["cluster-databases 2"]].concat();
     let nodes = [shoal(), valkey().into()].map(|it| Node::start(it, &conf));
     create(&nodes[..1]);
-    execute(&["add-shard", &nodes[0].address(), &nodes[1].address()]);
+    let args = ["add-shard", &nodes[0].address(), &nodes[1].address()];
+    assert_fails(&[&args[..], &["--yes"]].concat(), "does not run Shoal");
+    nodes[0].ok(&["CONFIG", "SET", "cluster-auth", "off"]);
+    execute(&args);
     let plan = || execute(&["rebalance", &nodes[0].address(), "--dry-run"]);
     assert!(!plan().contains("key by key"));
     let mut client = nodes[0].client();

@@ -6,6 +6,7 @@ use shoal_observer::{Difference, Info, Settings, shell_word};
 use shoal_resp::Frame;
 use shoal_slots::NodeId;
 
+use crate::bus_auth;
 use crate::cluster::{Cluster, Node, State};
 use crate::error::Error;
 use crate::goal::Goal;
@@ -143,7 +144,11 @@ impl Report {
                 false => format!("{address} --node {address}"),
             };
             let entries = entries.entry(receiver.id).or_default();
+            let gets_secret = bus_auth::requires_secret(model) && bus_auth::lacks_secret(receiver);
             for difference in differences {
+                if gets_secret && difference.to_string().starts_with("cluster-auth") {
+                    continue;
+                }
                 let remedy = difference.remedy(&target);
                 let known = entries.iter().position(|it| it.remedy == remedy);
                 match known {

@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 mod apply;
+mod bus_auth;
 mod change;
 mod cluster;
 mod contacts;
@@ -29,6 +30,7 @@ mod usage;
 mod weights;
 
 pub use apply::{ConfigFile, Target};
+pub use bus_auth::BusSecret;
 pub use change::{Change, Failure};
 pub use cluster::{Cluster, Node, State};
 pub use create::{Blueprint, Summary};

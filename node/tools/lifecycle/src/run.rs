@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use shoal_slots::Address;
 
+use crate::bus_auth;
 use crate::cluster::{Cluster, Node, State};
 use crate::copies::Copies;
 use crate::create::{BusWatch, Summary};
@@ -188,12 +189,19 @@ impl<'a> Run<'a> {
         let mut wait = Wait::new(io, config.timeout);
         let (mut begun, mut failures) = (Vec::<Vec<Step>>::new(), 0);
         let mut bus = BusWatch::default();
+        let mut secret = match self.goal {
+            Goal::Create(blueprint) => blueprint.bus_secret.as_ref(),
+            _ => None,
+        };
         loop {
             let cluster = self.settled_survey(&mut wait).await?;
             let listed = match planner {
                 Planner::Create(creation) => creation.nodes(&cluster).unwrap_or_default(),
                 _ => Vec::new(),
             };
+            if let Some(secret) = secret.take_if(|_| !listed.is_empty()) {
+                bus_auth::secure(io, &listed, secret).await?;
+            }
             bus.check(io, &listed, config.timeout).await?;
             let steps = match planner.next(&cluster)? {
                 Next::Done => match (planner, cluster.recovering()) {

@@ -43,10 +43,8 @@ impl DriverOption {
 
 /// The part of the driver that must be reconfigured when an option changes.
 ///
-/// This enum never gains variants. A new option is assigned the closest existing variant, and a
-/// driver can recognize the option by [`DriverOption::name`]. A driver may therefore be asked to
-/// reconfigure a part although none of the options that it knows has changed. Doing so must be
-/// harmless.
+/// A driver may be asked to reconfigure a part although none of the options that it knows has
+/// changed. Doing so must be harmless.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Concern {
     /// The addresses to listen on (`bind`).
@@ -78,6 +76,8 @@ pub enum Concern {
     ProcessTitle,
     /// The I/O threads (`io-threads`, `io-threads-always-active`, `io-uring`).
     IoThreads,
+    /// The file that keeps an unmanaged node's `cluster-auth` and its secrets across restarts.
+    BusAuth,
 }
 
 impl Concern {
@@ -90,6 +90,9 @@ impl Concern {
             Id::METRICS_PORT => Self::MetricsPort,
             Id::BIND_SOURCE_ADDR => Self::Tls,
             Id::MAXCLIENTS => Self::Descriptors,
+            Id::CLUSTER_AUTH | Id::CLUSTER_AUTH_SECRET | Id::CLUSTER_AUTH_OTHER_SECRET => {
+                Self::BusAuth
+            }
             Id::DIR => Self::Directory,
             Id::LOGLEVEL | Id::LOG_FORMAT | Id::LOG_TIMESTAMP_FORMAT => Self::LogLevel,
             Id::CRASH_LOG_ENABLED | Id::HIDE_USER_DATA_FROM_LOG => Self::CrashLog,
@@ -118,6 +121,9 @@ pub(crate) fn driver_option_names(changes: &[Update], config: &Config) -> Vec<&'
     let changes = changes.iter().filter(|it| Concern::of(it.id).is_some());
     let has_proxy = config.read(options::PROXY_PORT) != 0;
     let changes = changes.filter(|it| has_proxy || !PROXY_OPTIONS.contains(&it.id));
+    let is_unmanaged = config.cluster_enabled() && !config.read(options::CLUSTER_MANAGED);
+    let changes =
+        changes.filter(|update| is_unmanaged || Concern::of(update.id) != Some(Concern::BusAuth));
     changes.map(|it| it.id.definition().name).collect()
 }
 

@@ -488,6 +488,8 @@ pub struct ProcessInfo {
     pub supervised: &'static str,
     /// The path of the configuration file, or empty.
     pub config_file: String,
+    /// The file in which the driver keeps the `cluster-auth` options across restarts, if it does.
+    pub cluster_auth_file: Option<String>,
     /// The name of the allocator, with its version: `jemalloc-5.3.0`.
     pub allocator: String,
     /// Memory of the machine in bytes.

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 
 use shoal_slots::{Address, Instant};
 
+use crate::bus_auth::BusSecret;
 use crate::error::{Error, refuse};
 use crate::io::{Io, Request};
 use crate::step::plural;
@@ -46,6 +47,9 @@ pub struct Blueprint {
     /// other nodes. Slots without an owner are assigned even if the cluster has keys, so set this
     /// only for a cluster in which those slots have never been served.
     pub shards_max: Option<u16>,
+    /// The secret with which a new cluster authenticates its bus, if all its nodes run Shoal. Without
+    /// one, the nodes keep their own `cluster-auth`.
+    pub bus_secret: Option<BusSecret>,
 }
 
 impl Blueprint {

@@ -9,6 +9,7 @@ use core::time::Duration;
 use shoal_observer::{Info, SyncState, SyncStatus};
 use shoal_slots::{NodeId, Slot, SlotSet};
 
+use crate::bus_auth;
 use crate::cluster::{Cluster, Node, State};
 use crate::create::Creation;
 use crate::error::{Error, refuse};
@@ -70,7 +71,14 @@ impl Executor<'_> {
     async fn execute(&self, step: &Step) -> Result<(), Error> {
         let to = |node: &Name| Request::to(&node.address);
         let request = match step {
-            Step::Join(node) => return self.send_all(self.join(self.node(node))).await,
+            Step::Join(node) => {
+                let new = self.node(node);
+                // The nodes of a creation get the secret before its first step.
+                if self.listed.is_empty() {
+                    bus_auth::share(self.io, &Vec::from_iter(self.cluster.up()), &[new]).await?;
+                }
+                return self.send_all(self.join(new)).await;
+            }
             Step::SetEpoch { node, epoch } => {
                 let request = to(node).with_args("CLUSTER SET-CONFIG-EPOCH", [epoch.to_string()]);
                 return self.io.exchange(vec![request]).await.remove(0).map(drop);

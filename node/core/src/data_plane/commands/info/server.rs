@@ -64,6 +64,9 @@ pub(super) fn server(plane: &DataPlane, mode: Mode) -> Lines {
     let config = &plane.env.config;
     let zone = config.read(options::AVAILABILITY_ZONE).unwrap_or_default();
     lines.extend(lines! { "availability_zone": zone.replace(char::is_control, " ") });
+    if let Some(file) = &process.cluster_auth_file {
+        lines.extend(lines! { "cluster_auth_file": file });
+    }
     let management = plane.clients.management.as_ref();
     if let Some(overrides) = management.and_then(|it| it.settings.overrides.as_ref()) {
         lines.extend(overrides.lines());
