@@ -11,7 +11,8 @@
 //! shard of three nodes with read leases and the values of extensions (`managed`), and its `backup`.
 //! From `40ea5f79` on, that shard has an unsharded database and an `archive`, and `set-aside` has the
 //! keys of the RDB file. From `4e7569d1` on, database 0 is unsharded too, and the archive has a value
-//! in pieces.
+//! in pieces. From `157bf771` on, the files have checksums, and `loss` has the snapshot, the backups and
+//! the archive of a server that has restarted without its data.
 //!
 //! `backup-with-settings` is a backup of a standalone server with ACL users and options.
 //!
@@ -20,6 +21,8 @@
 
 #[cfg(all(feature = "bloom", feature = "json"))]
 mod managed;
+
+mod loss;
 
 use std::path::{Path, PathBuf};
 
