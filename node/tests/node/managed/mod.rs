@@ -22,6 +22,8 @@ mod one_server;
 
 mod rights;
 
+mod secrets;
+
 mod settings;
 mod sharding;
 
