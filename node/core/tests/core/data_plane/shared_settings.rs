@@ -506,6 +506,24 @@ fn users_of_the_sentinel_port_stay_local() {
 }
 
 #[test]
+fn thawed_node_lets_no_inherited_password_administer_the_sentinel_port() {
+    let mut node = Node::shared("sentinel-port 26379");
+    node.edit("ACL SETUSER default >old");
+    node.client = node.login("old");
+    let peer = shoal_core::PeerInfo::default();
+    let sentinel = node.rig.plane.connect_sentinel(node.rig.now, peer).unwrap();
+    let check = thaw(&mut node);
+    node.rig.expect(sentinel, "AUTH old", OK);
+    let create = "ACL SETUSER late on >pw +@all";
+    for command in [create, "SENTINEL FAILOVER mymaster"] {
+        node.rig.expect_prefix(sentinel, command, "-NOPERM");
+    }
+    let message = FromManager::SettingsChecked(check);
+    node.rig.plane.handle_manager(node.rig.now, message);
+    node.rig.expect(sentinel, create, OK);
+}
+
+#[test]
 fn passwords_appear_in_no_log_reply_or_document() {
     let mut node = Node::shared("slowlog-log-slower-than 0\nloglevel debug");
     node.edit("ACL SETUSER admin on >pw ~* &* +@all");

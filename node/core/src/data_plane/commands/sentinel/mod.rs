@@ -191,6 +191,7 @@ fn check_anonymous(plane: &DataPlane, call: &Call<'_>) -> Result<(), String> {
         "allows its default user no failover, so {} needs another password"
     } else if plane.clients.refusal_for(Flags::empty()).is_some()
         || plane.registry.access.login_refusal().is_some()
+        || plane.pause.for_settings()
     {
         // The shared settings may have a password that this node has yet to receive.
         "does not serve clients yet, so {} needs a password of this port"
