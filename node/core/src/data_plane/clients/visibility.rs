@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use shoal_acl::User;
-use shoal_keyspace::command::CommandSpec;
+use shoal_keyspace::command::{Attributes, CommandSpec, Group, attributes};
 use shoal_resp::Args;
 
 use super::{Clients, Flags};
@@ -48,9 +48,19 @@ impl Visibility {
 
     /// Returns whether the client may see the arguments of another client's command in `db`.
     pub(crate) fn has_arguments(&self, db: usize, spec: &CommandSpec, args: Args<'_>) -> bool {
+        if attributes(spec).contains(Attributes::PUBLISHES) {
+            return args.get(1).is_none_or(|channel| self.has_channel(channel));
+        }
+        if spec.group == Group::PubSub {
+            return self.has_all_channels() && self.has_all_keys(db);
+        }
         let mut keys = spec.keys(args).peekable();
         self.has_all_keys(db)
             || (keys.peek().is_some() && keys.all(|found| self.has_key(db, found.key)))
+    }
+
+    pub(crate) fn has_all_channels(&self) -> bool {
+        (self.user.as_ref()).is_none_or(|user| user.may_subscribe(b"*", true))
     }
 
     /// The channel of a key's notifications is visible only if the key is.

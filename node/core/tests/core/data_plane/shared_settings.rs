@@ -524,6 +524,25 @@ fn thawed_node_lets_no_inherited_password_administer_the_sentinel_port() {
 }
 
 #[test]
+fn monitor_and_slow_log_hide_the_channels_that_a_reader_of_all_keys_may_not_use() {
+    let mut node = Node::shared("slowlog-log-slower-than 0");
+    node.edit("ACL SETUSER app on >pw ~* resetchannels &news +@all");
+    let [app, monitor] = ["app pw"; 2].map(|login| node.login(login));
+    node.rig.expect(monitor, "MONITOR", OK);
+    node.ask("GET some-key");
+    node.ask("PUBLISH news headline");
+    node.ask("PUBLISH private text");
+    node.ask("SPUBLISH private text");
+    node.ask("SUBSCRIBE private");
+    let watched = node.rig.read(monitor);
+    assert_contains(&watched, "headline");
+    for report in [watched, node.rig.ask(app, "SLOWLOG GET -1")] {
+        assert_contains(&report, "some-key");
+        assert!(!report.contains("private"), "{report}");
+    }
+}
+
+#[test]
 fn passwords_appear_in_no_log_reply_or_document() {
     let mut node = Node::shared("slowlog-log-slower-than 0\nloglevel debug");
     node.edit("ACL SETUSER admin on >pw ~* &* +@all");

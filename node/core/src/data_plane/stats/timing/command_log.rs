@@ -42,6 +42,8 @@ pub(super) struct Entry {
     /// requests and replies.
     pub(super) amount: u64,
     pub(super) args: Vec<Vec<u8>>,
+    /// Whether the arguments name channels.
+    pub(super) is_pubsub: bool,
     pub(super) address: String,
     pub(super) client_name: Vec<u8>,
 }
@@ -137,7 +139,8 @@ pub(crate) fn get(cx: TimingContext<'_>, call: &Call<'_>) -> Outcome {
     };
     let entries = log.entries.iter().take(count);
     // An entry has no database, and its keys may be cut off.
-    let shows_args = (cx.clients.visibility(call.client)).has_all_databases(cx.settings.databases);
+    let visibility = cx.clients.visibility(call.client);
+    let has_all_keys = visibility.has_all_databases(cx.settings.databases);
     let mut reply = cx.clients.reply(call.client);
     reply.array(entries.len());
     for (id, entry) in entries {
@@ -145,6 +148,7 @@ pub(crate) fn get(cx: TimingContext<'_>, call: &Call<'_>) -> Outcome {
         reply.integer(*id);
         reply.integer(entry.unix_seconds);
         reply.count(entry.amount);
+        let shows_args = has_all_keys && (!entry.is_pubsub || visibility.has_all_channels());
         match &entry.args[..] {
             [name, _, ..] if !shows_args => reply.bulks(&[name.as_slice(), HIDDEN_ARGS]),
             args => reply.bulks(args),

@@ -23,7 +23,7 @@ mod time_limit;
 use core::time::Duration;
 
 use shoal_config::{Config, options};
-use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
+use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, Group, attributes};
 use shoal_resp::Args;
 use shoal_slots::{Instant, Now};
 
@@ -384,6 +384,7 @@ impl Timing {
                 .thresholds
                 .entry
                 .shortened(redacted(spec, args).into_iter()),
+            is_pubsub: spec.group == Group::PubSub,
             address: session.map_or_else(String::new, |session| session.info.peer.addr.clone()),
             client_name: session.map_or_else(Vec::new, |session| session.info.name.clone()),
         };
