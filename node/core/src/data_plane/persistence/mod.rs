@@ -48,6 +48,8 @@ pub(crate) struct Persistence {
     pub(crate) requested_resets: Vec<Ticket>,
     /// The tickets of successful resets whose replies wait for a save.
     pub(crate) unanswered_resets: Vec<Ticket>,
+    /// Whether the save after the last flush has failed, and no `CLUSTER RESET` has reported that.
+    pub(crate) has_failed_flush: bool,
     pub(crate) shutdown: Shutdown,
     /// The number of changes to the dataset since the last snapshot.
     pub(crate) dirty: u64,
@@ -68,6 +70,7 @@ impl Persistence {
             pending_reset: None,
             requested_resets: Vec::new(),
             unanswered_resets: Vec::new(),
+            has_failed_flush: false,
             shutdown: Shutdown::default(),
             dirty: 0,
         }

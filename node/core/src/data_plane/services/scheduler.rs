@@ -13,6 +13,10 @@ use crate::data_plane::persistence::snapshots::{
 };
 use crate::disk::{DiskOperation, Lane};
 
+/// The reply to a `CLUSTER RESET` that has left the former keys on the disk.
+pub(crate) const RESET_NOT_SAVED: &str = "-ERR The node was reset, but its RDB file may still \
+    have its former keys. Check the server log, and repeat the command\r\n";
+
 /// Starts a snapshot, or queues it if another one is running or the dataset is being loaded.
 pub(crate) fn want_snapshot(plane: &mut DataPlane, purpose: Purpose) {
     if plane.persistence.snapshots.is_busy() || is_data_in_flux(plane) {
@@ -195,7 +199,8 @@ pub(crate) fn snapshot_ended(plane: &mut DataPlane, ended: SnapshotResult) {
     plane.keyspace.abort_snapshot();
     plane.persistence.dirty = plane.persistence.dirty.saturating_sub(saved);
     match purpose {
-        Purpose::Background | Purpose::Flush | Purpose::Import => {}
+        Purpose::Background | Purpose::Import => {}
+        Purpose::Flush => plane.persistence.has_failed_flush = !done,
         // Return early for `DEBUG RELOAD` and shutdown, so that the next queued snapshot does
         // not start yet. The handler of the `Followup` decides when to start it.
         Purpose::Reload(ticket, options) if done => {
@@ -362,6 +367,7 @@ pub(crate) fn save_flushed(plane: &mut DataPlane) {
 /// Even without save points, a full resync leaves an RDB file. It is deleted, because a restart
 /// would otherwise load the keys of the former shard.
 pub(crate) fn save_reset(plane: &mut DataPlane) {
+    plane.persistence.has_failed_flush = false;
     // A forgotten primary still has its keys, and its manager's `FLUSHALL` saves next.
     if plane.keyspace.total_keys() == 0 {
         save_flushed(plane);
@@ -378,6 +384,10 @@ pub(crate) fn answer_resets(plane: &mut DataPlane) {
         return;
     }
     for ticket in core::mem::take(&mut plane.persistence.unanswered_resets) {
+        if core::mem::take(&mut plane.persistence.has_failed_flush) {
+            plane.outbox.answer(ticket, RESET_NOT_SAVED);
+            continue;
+        }
         let path = rdb_path(&plane.env.config);
         let sync = DiskOperation::SyncDirectoryOf { path };
         (plane.outbox).submit_disk_op(Lane::Snapshot, sync, DiskPurpose::Reset(ticket));

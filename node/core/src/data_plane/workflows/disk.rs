@@ -56,7 +56,10 @@ pub(super) fn apply_disk_result(plane: &mut DataPlane, purpose: DiskPurpose, ans
                 scheduler::snapshot_ended(plane, ended);
             }
         }
-        DiskPurpose::Reset(ticket) => plane.outbox.answer(ticket, "+OK\r\n"),
+        DiskPurpose::Reset(ticket) => {
+            let reply = result.map_or(scheduler::RESET_NOT_SAVED, |_| "+OK\r\n");
+            plane.outbox.answer(ticket, reply);
+        }
         DiskPurpose::SetAsideList => {
             let is_first = plane.persistence.dispute_file.is_searching();
             super::comparison::restore_dispute(plane, &result);

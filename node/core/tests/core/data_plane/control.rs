@@ -376,3 +376,25 @@ fn reset_replies_only_after_the_old_snapshot_is_gone() {
         );
     }
 }
+
+#[test]
+fn reset_fails_until_it_has_replaced_the_old_snapshot() {
+    let (mut rig, [client]) = Rig::cluster(whole_cluster(), "save 3600 1").with_clients();
+    rig.ask_all(client, &["SET former-key 1", "SAVE"]);
+    rig.advance_ms(100);
+    rig.ask_all(client, &["DEL former-key"]);
+    rig.read(client);
+    rig.disk.fail_after(0, crate::support::files::full());
+    for expected in ["-ERR The node was reset", "+OK"] {
+        rig.messages();
+        rig.ask(client, "CLUSTER RESET");
+        let ticket = only_call(&mut rig).ticket();
+        let reply = "+OK\r\n".into();
+        rig.control(ToData::AdminReply { ticket, reply });
+        rig.run_pending();
+        let reply = rig.read(client);
+        assert!(reply.starts_with(expected), "{reply}");
+        let file = String::from_utf8_lossy(rig.disk.file("dump.rdb").unwrap_or_default());
+        assert_eq!(file.contains("former-key"), expected != "+OK");
+    }
+}
