@@ -140,7 +140,7 @@ fn restore_does_not_apply_a_memory_limit_that_would_evict_keys() {
 #[test]
 #[ignore = "slow"]
 fn restore_names_the_hidden_options_of_the_backup_that_need_a_restart() {
-    let hidden = ["cluster-databases 4", "lua-enable-insecure-api no"];
+    let hidden = ["cluster-databases 4", "lua-enable-insecure-api yes"];
     let source = Node::start(shoal(), &[&CONF[..], &hidden].concat());
     let (target, dir) = (Node::start(shoal(), &CONF), tempfile::tempdir().unwrap());
     for node in [&source, &target] {

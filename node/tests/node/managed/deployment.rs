@@ -257,8 +257,10 @@ fn chart_with_tls_forms_shards_grows_with_new_pods_and_is_backed_up() {
         assert_eq!(cli(&format!("set {key} 1")), "OK");
     }
 
-    let through_proxy = format!("-h {SEEDS} -p 6380 {tls} exists {}", KEYS.join(" "));
-    assert_eq!(redis_cli(&client, &through_proxy), KEYS.len().to_string());
+    for key in KEYS {
+        let through_proxy = format!("-h {SEEDS} -p 6380 {tls} exists {key}");
+        assert_eq!(redis_cli(&client, &through_proxy), "1");
+    }
 
     let doctor = format!("shoal doctor orders-shoal-0.{SEEDS} {tls}");
     assert_contains!(
