@@ -84,6 +84,23 @@ impl Sentinel {
         })
     }
 
+    /// Takes the passwords of the `default` user of `data_port`, unless this port has its own users.
+    pub(crate) fn inherit_login(
+        &mut self,
+        data_port: &Access,
+        clients: &mut Clients,
+        outbox: &mut Outbox,
+    ) {
+        let Some(inherited) = &mut self.inherited_login else {
+            return;
+        };
+        let current = data_port.default_login();
+        if *inherited != current {
+            self.access.set_default_login(&current, clients, outbox);
+            *inherited = current;
+        }
+    }
+
     /// Returns the number of primaries that own slots.
     pub(crate) const fn shards(&self) -> usize {
         self.topology.shards

@@ -252,6 +252,14 @@ fn cron(plane: &mut DataPlane) {
     plane
         .clients
         .check_timeouts_and_limits(ticks_per_second, timeout, &mut plane.outbox);
+    // A subscriber sends no command at which the port could notice its revocation.
+    if let Some(sentinel) = &mut plane.sentinel {
+        sentinel.inherit_login(
+            &plane.registry.access,
+            &mut plane.clients,
+            &mut plane.outbox,
+        );
+    }
     plane.dataset.expiry.request_slow_cycle();
     if !plane.gate.is_closed() {
         run_slow_expiry(plane);

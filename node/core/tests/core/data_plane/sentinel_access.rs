@@ -225,3 +225,13 @@ fn port_without_users_of_its_own_follows_the_password_of_the_data_port() {
     rig.ask(data, "ACL SETUSER default -cluster");
     rig.expect_prefix(late, "SENTINEL FAILOVER mymaster", "-NOPERM");
 }
+
+#[test]
+fn revoking_the_inherited_password_closes_an_idle_subscriber() {
+    let mut rig = Rig::cluster(whole_cluster(), &format!("{CONF}requirepass old\n"));
+    let (data, subscriber) = (rig.client(), log_in(&mut rig, "old"));
+    rig.ask(subscriber, "SUBSCRIBE +switch-master");
+    rig.ask_all(data, &["AUTH old", "CONFIG SET requirepass new"]);
+    rig.advance_ms(200);
+    assert!(rig.closed.contains(&subscriber));
+}

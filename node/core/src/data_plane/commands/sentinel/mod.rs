@@ -67,16 +67,12 @@ pub(crate) fn execute(plane: &mut DataPlane, client: ClientId, args: Args<'_>) -
 
 /// Gives the port the data port's current password, unless it has users of its own.
 pub(crate) fn inherit_login(plane: &mut DataPlane) {
-    let Some(sentinel) = &mut plane.sentinel else {
-        return;
-    };
-    let Some(inherited) = &mut sentinel.inherited_login else {
-        return;
-    };
-    let current = plane.registry.access.default_login();
-    if *inherited != current {
-        (sentinel.access).set_default_login(&current, &mut plane.clients, &mut plane.outbox);
-        *inherited = current;
+    if let Some(sentinel) = &mut plane.sentinel {
+        sentinel.inherit_login(
+            &plane.registry.access,
+            &mut plane.clients,
+            &mut plane.outbox,
+        );
     }
 }
 
