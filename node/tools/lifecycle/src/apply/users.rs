@@ -128,7 +128,10 @@ pub(super) fn compare(
     let mut edits = Vec::from_iter(edits.into_iter().map(|(_, edit)| edit));
     // As on a node, a line for the user `default` overrides `requirepass`.
     if sets_password && !wanted.contains_key(DEFAULT) {
-        edits.splice(..0, compare_password(running, target));
+        // Revoking the operation's own password closes its connections.
+        let is_own = running.own_user == DEFAULT;
+        let index = if is_own { edits.len() } else { 0 };
+        edits.splice(index..index, compare_password(running, target));
     }
     Ok(edits)
 }
