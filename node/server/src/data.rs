@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use shoal_acl::Users;
 use shoal_config::{Config, LINE_LEN_MAX};
 use shoal_core::management::{FromManager, ToManager};
 use shoal_core::{
@@ -14,6 +15,7 @@ use shoal_core::{
     DiskRequest, DriverOption, LazyFreeQueue, LogLevel, ProcessInfo, ShutdownRequest, Ticket,
     ToControl, ToData,
 };
+use shoal_keyspace::shoal_commands::clients::ClientFilter;
 use shoal_platform::error_text;
 use shoal_platform::fs::replace;
 use shoal_slots::Instant;
@@ -366,6 +368,14 @@ impl DataEventHandler for Handler<'_> {
 
     fn move_to_proxy(&mut self, client: ClientId) {
         clients::move_to_proxy(self.data, client);
+    }
+
+    fn query_proxy(&mut self, ticket: Ticket, filter: ClientFilter, kills: bool) {
+        self.data.io.proxy.query(self.data, ticket, filter, kills);
+    }
+
+    fn users_replaced(&mut self, before: Users, after: Users) {
+        self.data.io.proxy.close_revoked(before, after);
     }
 
     fn connect_primary(&mut self, host: String, port: u16) {

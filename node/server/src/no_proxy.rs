@@ -8,9 +8,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use shoal_acl::Catalog;
+use shoal_acl::{Catalog, Users};
 use shoal_config::Config;
+use shoal_core::Ticket;
 use shoal_core::shoal_relay::Departure;
+use shoal_keyspace::shoal_commands::clients::ClientFilter;
 use shoal_slots::ClusterView;
 
 use crate::StartError;
@@ -39,6 +41,10 @@ impl ProxyPort {
     pub(crate) fn set_taken_by_node(&self, _: bool) {}
 
     pub(crate) fn adopt(&self, _: Box<dyn ClientStream>, _: Departure) {}
+
+    pub(crate) fn query(&self, _: &Rc<Data>, _: Ticket, _: ClientFilter, _: bool) {}
+
+    pub(crate) fn close_revoked(&self, _: Users, _: Users) {}
 
     pub(crate) fn configure(&self, _: &Config) {}
 

@@ -190,6 +190,14 @@ impl Driver {
                     self.connections.add(id, stream);
                 }
             }
+            Request::QueryClients {
+                filter,
+                kills,
+                report,
+            } => _ = report.send(self.proxy.query_clients(now, &filter, kills)),
+            Request::CloseRevoked { before, after } => {
+                self.proxy.close_revoked(now, &before, &after)
+            }
             Request::RefreshTopology => self.proxy.refresh_topology(),
             Request::ShutDown(timeout) => {
                 self.stops_at = Some(self.stops_at.unwrap_or(NEVER).min(now + timeout));

@@ -7,6 +7,8 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use shoal_proxy::Stats;
+use shoal_proxy::shoal_acl::Users;
+use shoal_proxy::shoal_commands::clients::ClientFilter;
 use shoal_proxy::shoal_relay::Departure;
 use tokio::sync::{mpsc, oneshot};
 
@@ -63,6 +65,27 @@ impl Handle {
             .send(Request::Adopt(Box::new((socket, departure))));
     }
 
+    /// Returns the result of [`Proxy::query_clients`](shoal_proxy::Proxy::query_clients), which is
+    /// empty once the server has stopped.
+    pub async fn query_clients(&self, filter: ClientFilter, kills: bool) -> Vec<String> {
+        let (report, lines) = oneshot::channel();
+        let _ = self.requests.send(Request::QueryClients {
+            filter,
+            kills,
+            report,
+        });
+        tokio::select! {
+            lines = lines => lines.unwrap_or_default(),
+            () = self.stopped() => Vec::new(),
+        }
+    }
+
+    /// Calls [`Proxy::close_revoked`](shoal_proxy::Proxy::close_revoked).
+    pub fn close_revoked(&self, before: Users, after: Users) {
+        let (before, after) = (Box::new(before), Box::new(after));
+        let _ = self.requests.send(Request::CloseRevoked { before, after });
+    }
+
     /// Makes the server ask for the cluster's topology soon.
     pub fn refresh_topology(&self) {
         let _ = self.requests.send(Request::RefreshTopology);
@@ -84,6 +107,15 @@ pub(crate) enum Request {
     Options(Box<Options>),
     Listeners(Vec<TcpListener>, oneshot::Sender<io::Result<()>>),
     Adopt(Box<(Socket, Departure)>),
+    QueryClients {
+        filter: ClientFilter,
+        kills: bool,
+        report: oneshot::Sender<Vec<String>>,
+    },
+    CloseRevoked {
+        before: Box<Users>,
+        after: Box<Users>,
+    },
     RefreshTopology,
     ShutDown(Duration),
 }

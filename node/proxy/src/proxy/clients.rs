@@ -1,9 +1,13 @@
-//! Executes `CLIENT INFO`, `CLIENT LIST` and `CLIENT KILL`, for which a session cannot see enough.
+//! Executes `CLIENT INFO`, `CLIENT LIST` and `CLIENT KILL`, for which a session cannot see enough,
+//! and the requests of the node in which the proxy runs.
 
+use shoal_acl::Users;
 use shoal_commands::clients::ClientFilter;
 use shoal_resp::{Args, Version};
+use shoal_slots::Instant;
 
 use super::Proxy;
+use crate::commands::Access;
 use crate::id::ClientId;
 use crate::wire::{self, is_word};
 
@@ -31,6 +35,56 @@ impl Query {
 }
 
 impl Proxy {
+    /// Returns the line of `CLIENT LIST` for each client that `filter` selects, and closes those
+    /// clients if `kills` is set. A driver inside a node calls this for that node's own commands.
+    pub fn query_clients(
+        &mut self,
+        now: Instant,
+        filter: &ClientFilter,
+        kills: bool,
+    ) -> Vec<String> {
+        self.cx.now = now;
+        let mut lines = Vec::new();
+        for id in self.select(filter, ClientId::NONE) {
+            if let Some(client) = self.clients.touch(id) {
+                lines.push(client.describe(&self.cx).to_string());
+                if kills {
+                    client.kill(&mut self.cx);
+                }
+            }
+        }
+        self.run();
+        lines
+    }
+
+    /// Closes the clients whose login the users `before` accept, and those `after` do not. Commands
+    /// in flight are answered, because one of them may have made the change.
+    ///
+    /// Without this call, such a client is closed when a node refuses its next command.
+    pub fn close_revoked(&mut self, now: Instant, before: &Users, after: &Users) {
+        self.cx.now = now;
+        // A login that neither accepts may be newer than both.
+        let is_revoked = |auth: Args<'_>| {
+            let user = auth
+                .get(1)
+                .filter(|_| auth.len() == 3)
+                .unwrap_or(b"default");
+            let password = auth.last().unwrap_or_default();
+            before.authenticate(user, password).is_some()
+                && after.authenticate(user, password).is_none()
+        };
+        for id in self.clients.ids() {
+            if let Some(session) = self.clients.session(id)
+                && session.access() == Access::Granted
+                && let profile = session.exchange.router.profile(&self.cx)
+                && wire::with_args(profile.login(), is_revoked) == Some(true)
+            {
+                session.dismiss(&mut self.cx, "its login has been revoked");
+            }
+        }
+        self.run();
+    }
+
     /// Answers the command for which `caller` has the permission.
     pub(super) fn answer_query(&mut self, caller: ClientId) {
         let Some(session) = self.clients.session(caller).filter(|it| !it.has_ended()) else {

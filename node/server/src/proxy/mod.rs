@@ -13,9 +13,11 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
+use shoal_acl::Users;
 use shoal_config::{Config, options};
 use shoal_core::shoal_relay::Departure;
-use shoal_core::{DataPlane, PeerInfo, ProxyPortStats};
+use shoal_core::{DataPlane, PeerInfo, ProxyPortStats, Ticket};
+use shoal_keyspace::shoal_commands::clients::ClientFilter;
 use shoal_platform::error_text;
 use shoal_proxy_server::{Address, Catalog, Handle, LogLevel, Options, Server};
 use shoal_slots::ClusterView;
@@ -132,6 +134,7 @@ impl ProxyPort {
     /// Starts to serve the proxy's links to this node.
     pub(crate) fn accept_links(&self, data: &Rc<Data>) {
         if let Some(links) = self.links.take() {
+            data.plane.lock().attach_proxy();
             context::spawn_local(host::accept(data.clone(), links));
         }
     }
@@ -153,6 +156,26 @@ impl ProxyPort {
     pub(crate) fn adopt(&self, stream: Box<dyn ClientStream>, departure: Departure) {
         if let (Some(handle), Some(socket)) = (&*self.running.borrow(), stream.into_socket()) {
             handle.adopt(socket, departure);
+        }
+    }
+
+    /// Carries out [`DataEvent::QueryProxy`](shoal_core::DataEvent::QueryProxy).
+    pub(crate) fn query(&self, data: &Rc<Data>, ticket: Ticket, filter: ClientFilter, kills: bool) {
+        let (data, handle) = (data.clone(), self.running.borrow().clone());
+        context::spawn_local(async move {
+            let lines = match handle {
+                Some(handle) => handle.query_clients(filter, kills).await,
+                None => Vec::new(),
+            };
+            let now = data.clock.now();
+            data.call(|plane| plane.handle_proxy_clients(now, ticket, lines));
+        });
+    }
+
+    /// Carries out [`DataEvent::UsersReplaced`](shoal_core::DataEvent::UsersReplaced).
+    pub(crate) fn close_revoked(&self, before: Users, after: Users) {
+        if let Some(handle) = &*self.running.borrow() {
+            handle.close_revoked(before, after);
         }
     }
 

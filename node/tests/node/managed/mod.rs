@@ -20,6 +20,8 @@ mod next_start;
 
 mod one_server;
 
+mod revocation;
+
 mod rights;
 
 mod secrets;

@@ -130,3 +130,15 @@ fn pipeline_of_separate_jobs_lets_a_direct_client_in_after_each() {
         counts.len() > 3 && is_fair && is_on_data_thread(&node.log())
     });
 }
+
+#[test]
+fn client_kill_on_the_nodes_own_port_ends_the_clients_of_its_proxy() {
+    let (node, port) = lone_node(&["user app on >secret ~* +@all"]);
+    let [mut client, mut other] = [(); 2].map(|()| connect(port));
+    client.ok(&["AUTH", "app", "secret"]);
+    let id = client.text(&["CLIENT", "ID"]);
+    assert_contains!(node.text(&["CLIENT", "LIST"]), &format!("id={id} "));
+    node.text(&["CLIENT", "KILL", "USER", "app"]);
+    assert_eq!(client.try_text(&["SET", "key", "value"]), None);
+    other.ok(&["SET", "key", "value"]);
+}
