@@ -103,12 +103,12 @@ impl Membership {
             refuses_clients: false,
         };
         membership.has_started_outside = membership.stage() == Some(Stage::Left);
-        // A node that has lost its nodes.conf claims the slots of the keys that it loads.
-        let is_stray = local.peers.is_empty()
-            && match membership.stage() {
-                Some(stage) => stage == Stage::Left,
-                None => local.record.is_none(),
-            };
+        // A node that has lost its nodes.conf claims the slots of the keys that it loads. One that has
+        // left can have stray peers, from which it receives no shared settings.
+        let is_stray = match membership.stage() {
+            Some(stage) => stage == Stage::Left && (local.peers.is_empty() || !local.has_slots),
+            None => local.peers.is_empty() && local.record.is_none(),
+        };
         membership.refuses_clients = local.is_blank() || is_stray || membership.is_entering();
         membership
     }

@@ -324,6 +324,7 @@ fn reset_node_with_stray_peers_stays_out_until_it_restarts() {
     assert_eq!(machine.scope(&local), None);
 
     let mut machine = started(Some("left"), &local);
+    assert!(machine.refuses_clients());
     let survey = survey(1, &[Standing::Established(X); 2]);
     let action = machine.decide(&local, &survey, UNUSED).ok();
     assert_eq!(action, Some(Action::Reset));
