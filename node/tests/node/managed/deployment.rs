@@ -581,7 +581,9 @@ fn compose_file_forms_the_recommended_setup_and_shards_it_over_further_container
     ));
     project.up(0);
     assert_contains!(project.cli("cluster info"), "cluster_known_nodes:3");
-    assert_eq!(project.cli("-p 6380 mset a 1 b 2"), "OK");
+    for key in KEYS {
+        assert_eq!(project.cli(&format!("-p 6380 set {key} 1")), "OK");
+    }
     assert_eq!(project.cli("-p 6380 -n 15 msetnx a 1 b 2"), "1");
 
     project.up(3);
@@ -597,5 +599,7 @@ fn compose_file_forms_the_recommended_setup_and_shards_it_over_further_container
         "{}",
         project.cli("cluster autopilot status")
     );
-    assert_eq!(project.cli("-p 6380 mget a b"), "1\n2");
+    for key in KEYS {
+        assert_eq!(project.cli(&format!("-p 6380 get {key}")), "1");
+    }
 }
