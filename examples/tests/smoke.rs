@@ -227,7 +227,7 @@ fn shared_client_example_counts_one_visit_per_task() {
 }
 
 #[test]
-fn proxy_accepts_keys_of_several_slots_in_one_command() {
+fn proxy_serves_all_slots_and_refuses_to_split_a_command() {
     let home = tempfile::tempdir().unwrap();
     let config = format!(
         "dir {:?}\nbind 127.0.0.1\nlogfile log.txt\ncluster-enabled yes",
@@ -245,6 +245,10 @@ fn proxy_accepts_keys_of_several_slots_in_one_command() {
     let banner = output.recv().unwrap();
     let stream = TcpStream::connect(banner.trim_start_matches("listening on ")).unwrap();
     let mut client = Client::over(stream);
-    client.ok(&["MSET", "a", "1", "b", "2"]);
-    assert_eq!(client.text(&["MGET", "a", "b"]), "1 2");
+    for (key, value) in [("a", "1"), ("b", "2")] {
+        client.ok(&["SET", key, value]);
+        assert_eq!(client.text(&["GET", key]), value);
+    }
+    // A node would reply with CROSSSLOT too, but without the proxy's advice.
+    assert!(client.text(&["MGET", "a", "b"]).contains("proxy-multi-key"));
 }

@@ -4,7 +4,7 @@
 //! ```sh
 //! cargo run --release -- local          # in another terminal: a cluster to talk to
 //! cargo run --release -p shoal-examples --bin proxy -- 127.0.0.1:6379 127.0.0.1:7000
-//! redis-cli -p 6379 mget user:1 user:2
+//! redis-cli -p 6379 set user:1 Alice
 //! ```
 #![forbid(unsafe_code)]
 #![allow(clippy::print_stdout, reason = "a program that prints")]
