@@ -27,6 +27,8 @@ pub(super) struct State {
     pub(super) issued: usize,
     /// Whether a multipart upload disappears without becoming an object.
     pub(super) loses_uploads: bool,
+    /// The prefix of a backup that is listed, but whose objects cannot be read.
+    pub(super) cold_prefix: Option<&'static str>,
     objects: BTreeMap<String, Vec<u8>>,
     upload: Option<Vec<u8>>,
 }
@@ -93,6 +95,9 @@ impl State {
         }
         match (words[0], query.contains_key("uploadId")) {
             ("GET", _) if name.is_empty() => return (200, self.list(&query).into()),
+            ("GET", _) if self.cold_prefix.is_some_and(|cold| name.starts_with(cold)) => {
+                return error(403, "InvalidObjectState");
+            }
             ("GET" | "HEAD", _) => {
                 return self
                     .objects
@@ -125,7 +130,10 @@ impl State {
             .keys()
             .filter(|it| it.starts_with(text("prefix")) && it.as_str() > text("start-after"));
         let entries = names.map(|it| format!("<Contents><Key>{it}</Key><Size>1</Size></Contents>"));
-        let entries = String::from_iter(entries);
+        let cold = self.cold_prefix.filter(|_| query.contains_key("delimiter"));
+        let cold =
+            cold.map(|cold| format!("<CommonPrefixes><Prefix>{cold}</Prefix></CommonPrefixes>"));
+        let entries = String::from_iter(entries.chain(cold));
         format!("<R>{entries}<IsTruncated>false</IsTruncated></R>")
     }
 

@@ -205,6 +205,17 @@ fn upload_whose_completion_has_no_reply_succeeds_only_if_its_object_exists() {
 }
 
 #[test]
+fn keep_with_an_unreadable_earlier_backup_saves_an_unverified_one() {
+    let (source, s3) = (start_server(), Mock::start());
+    std::fs::write(s3.home.path().join("token"), "first").unwrap();
+    s3.state().cold_prefix = Some("a/2020-01-01T00-00-00.000000Z/");
+    let args = ["backup", &source.address(), "s3://bucket/a", "--keep", "1"];
+    let output = expect_failure(run_to_end(s3.shoal(&args)), "The result is not verified");
+    assert_contains!(output, "InvalidObjectState");
+    assert_contains!(output, "No earlier backup was deleted. Saved 1 shard");
+}
+
+#[test]
 fn proxy_variables_apply_by_scheme_and_errors_name_the_proxy() {
     let (source, s3) = (start_server(), Mock::start());
     std::fs::write(s3.home.path().join("token"), "first").unwrap();

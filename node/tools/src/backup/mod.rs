@@ -199,10 +199,15 @@ async fn back_up(options: &Options, console: &Console) -> Result<String, String>
         return Ok(ending);
     }
     let stopped = "Stopped. The backup is incomplete; run the same command again";
-    let series = match options.keep {
-        Some(_) => Some(Series::before(&parent, &name)?),
-        None => None,
-    };
+    // An earlier backup that is unreadable, as in cold storage, must not prevent all later ones.
+    let series = options.keep.and_then(|_| {
+        let report = |reason: &String| {
+            console.unverified(&format!(
+                "Cannot compare this backup with the earlier ones: {reason}"
+            ));
+        };
+        Series::before(&parent, &name).inspect_err(report).ok()
+    });
     let saving = save_all(&access, node, options, &dir, series.as_ref(), console);
     let (summary, saved) = interruptible(stopped, saving).await?;
     if let Some(text) = (saved.history.as_ref()).and_then(History::describe) {
