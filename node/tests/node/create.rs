@@ -248,6 +248,18 @@ fn created_cluster_keeps_strangers_off_its_bus_after_restarts_and_passes_on_its_
 }
 
 #[test]
+fn removed_node_loses_the_secret_and_joins_another_cluster() {
+    let nodes = start(3, &["repl-diskless-sync-delay 0"]);
+    let all = addresses(&nodes);
+    expect_success(create(&all[..2], &["--replicas", "1"]));
+    expect_success(create(&all[2..], &[]));
+    expect_success(run(&["remove-replica", &all[0], &all[1], "--yes"]));
+    let stored = std::fs::read_to_string(nodes[1].file("nodes.conf.auth")).unwrap();
+    assert_contains!(stored, "cluster-auth-secret \"\"");
+    expect_success(run(&["add-replica", &all[2], &all[1], "--yes"]));
+}
+
+#[test]
 fn created_cluster_has_an_open_bus_on_request_or_if_a_node_would_lose_the_secret() {
     for (lines, flags) in [
         (&[][..], &["--open-bus"][..]),

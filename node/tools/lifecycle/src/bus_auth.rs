@@ -11,6 +11,7 @@ use crate::io::{Effect, Io, Request};
 
 const MODE: &str = "cluster-auth";
 const SECRET: &str = "cluster-auth-secret";
+const OTHER_SECRET: &str = "cluster-auth-other-secret";
 /// The number of times that a secret is passed on, if concurrent creations keep replacing it.
 const ATTEMPTS: usize = 5;
 
@@ -81,6 +82,28 @@ pub(crate) async fn share(io: &Io, members: &[&Node], new: &[&Node]) -> Result<(
         }
     }
     pass_on(io, source, &recipients).await
+}
+
+/// Deletes the stored secret of a `node` that has left its cluster, so that it can join another one.
+pub(crate) async fn withdraw(io: &Io, node: &Node) {
+    if !requires_secret(node) {
+        return;
+    }
+    let withdrawal = async {
+        let replies = (io.query(Request::to(&node.address).with("INFO server"))).await?;
+        if Info::from(&replies[0]).get("cluster_auth_file").is_some() {
+            let args = [MODE, "off", SECRET, "", OTHER_SECRET, ""];
+            (io.query(Request::to(&node.address).with_args("CONFIG SET", args))).await?;
+        }
+        Ok::<_, Error>(())
+    };
+    if let Err(error) = withdrawal.await {
+        let text = format!(
+            "{} keeps the secret of the cluster bus: {error}",
+            node.name()
+        );
+        io.perform(Effect::Notice(text)).await;
+    }
 }
 
 /// Returns whether `node` is in no cluster, and does not authenticate its bus.

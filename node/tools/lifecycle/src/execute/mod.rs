@@ -115,7 +115,11 @@ impl Executor<'_> {
                 request.with_args("CLUSTER ADDSLOTSRANGE", bounds(slots))
             }
             Step::PinToShard(node) => to(node).with_args("CONFIG SET", [REPLICA_MIGRATION, "no"]),
-            Step::Reset(node) => to(node).with("CLUSTER RESET SOFT"),
+            Step::Reset(node) => {
+                self.io.query(to(node).with("CLUSTER RESET SOFT")).await?;
+                bus_auth::withdraw(self.io, self.node(node)).await;
+                return Ok(());
+            }
             Step::AwaitSync(node) => return self.await_sync(node).await,
             Step::Promote(node) => return self.promote(node, "CLUSTER FAILOVER").await,
             Step::TakeOver(node) => return self.promote(node, "CLUSTER FAILOVER TAKEOVER").await,
