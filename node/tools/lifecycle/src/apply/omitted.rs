@@ -4,6 +4,8 @@ use shoal_config::options::{self, Id};
 use shoal_config::{Config, SetContext};
 use shoal_slots::DatabaseSet;
 
+use super::running::Values;
+
 /// The options without which a file cannot be that of a managed node.
 pub(super) const REQUIRED: [Id; 5] = [
     Id::CLUSTER_ENABLED,
@@ -34,6 +36,21 @@ const EXEMPT: [Id; 8] = [
     Id::CLUSTER_ALLOW_REPLICA_MIGRATION,
     Id::IMPORT_MODE,
 ];
+
+/// The defaults of the releases without `proxy-multi-key`, where they differ from today's.
+const EARLIER_DEFAULTS: [(Id, &[u8]); 4] = [
+    (Id::CLUSTER_LOST_DATA_PATIENCE, b"60"),
+    (Id::HIDE_USER_DATA_FROM_LOG, b"no"),
+    (Id::LUA_ENABLE_INSECURE_API, b"yes"),
+    (Id::PROXY_ORDER, b"slot"),
+];
+
+/// Returns whether a node with these `values` runs an earlier release, and has that release's
+/// default for `id`. Its upgrade then brings the new default, which it may be unable to parse.
+pub(super) fn has_earlier_default(id: Id, values: &Values) -> bool {
+    let is_default = |value: &Vec<u8>| EARLIER_DEFAULTS.contains(&(id, &value[..]));
+    !values.contains_key(&Id::PROXY_MULTI_KEY) && values.get(&id).is_some_and(is_default)
+}
 
 /// Returns the options that have their default if a complete file omits them.
 pub(super) fn options_with_defaults() -> impl Iterator<Item = Id> {

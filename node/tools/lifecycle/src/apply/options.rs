@@ -87,14 +87,20 @@ pub(super) fn compare(
     (found.needs_restart).extend(has_other_renames(running, target).then_some("rename-command"));
     let is_plain = |id: &&Id| !SPECIAL.contains(id) && !layout::OPTIONS.contains(id);
     for &id in target.file.stated.iter().filter(is_plain) {
-        let values = running.data_nodes();
+        // Without a report, any option may be shared.
+        let is_shared = (running.shared.as_ref())
+            .map_or(!changed.unshared.contains(&id), |shared| {
+                shared.contains(&id)
+            });
+        let follows_default = !is_shared && target.file.omitted.contains(&id);
+        let values = running
+            .data_nodes()
+            .filter(|(_, values)| !(follows_default && omitted::has_earlier_default(id, values)));
         let values = values.filter_map(|(node, values)| Some((*node, &values.get(&id)?[..])));
         let option = Comparison {
             id,
             values: values.collect(),
-            // Without a report, any option may be shared.
-            is_shared: (running.shared.as_ref())
-                .map_or(!changed.unshared.contains(&id), |it| it.contains(&id)),
+            is_shared,
             is_known: changed.shared.contains(&id),
             running,
             target,

@@ -69,6 +69,28 @@ fn file_of_a_new_cluster_has_no_drift_but_dropped_founders_are_named() {
 }
 
 #[test]
+fn defaults_of_an_earlier_release_are_no_drift() {
+    let earlier = "cluster-lost-data-patience 60\nhide-user-data-from-log no\n\
+                   lua-enable-insecure-api yes\nproxy-order slot\n";
+    let mut harness = cluster(&THREE, earlier);
+    harness.is_dry_run = true;
+    let wanted = complete(&whole(""));
+    assert_eq!(harness.apply_killed(&wanted, 1).plan.steps.len(), 3);
+
+    harness.intercept = Some(Box::new(|harness, request| {
+        let without_new_option = |frame: &Frame| {
+            let pairs = frame.as_items()?.chunks(2);
+            let known = pairs.filter(|pair| pair[0].as_bytes() != Some(b"proxy-multi-key"));
+            Some(Frame::array(known.flatten().cloned()))
+        };
+        let frames = harness.exchange(request).ok()?.into_iter();
+        let frames = frames.map(|frame| without_new_option(&frame).unwrap_or(frame));
+        Some(Ok(frames.collect()))
+    }));
+    assert_eq!(harness.apply_killed(&wanted, 1).plan, Plan::default());
+}
+
+#[test]
 fn other_value_of_any_option_is_reported() {
     let mut harness = cluster(&THREE, "");
     harness.is_dry_run = true;
