@@ -5,11 +5,17 @@
 data=/var/lib/shoal/cluster
 
 proxy() { timeout 60 redis-cli -h "${host:-db.example}" -p 6380 "$@"; }
+# The keys have different slots, so each needs a command of its own.
 has_all_orders() {
-    [ "$(host=${1:-} proxy mget app:order:{1..1000} | grep -cx paid)" = 1000 ]
+    [ "$(printf 'get %s\n' app:order:{1..1000} | host=${1:-} proxy | grep -cx paid)" = 1000 ]
 }
-delete_orders() { eventually proxy -e unlink app:order:{1..100}; }
-spoil_orders() { eventually proxy -e mset app:order:1 wrong app:order:2 wrong; }
+unlink_orders() {
+    [ "$(printf 'unlink %s\n' app:order:{1..100} | proxy | grep -cx '[01]')" = 100 ]
+}
+delete_orders() { eventually unlink_orders; }
+spoil_orders() {
+    eventually proxy -e set app:order:1 wrong && eventually proxy -e set app:order:2 wrong
+}
 refuses() { proxy auth "$1" "$2" | grep WRONGPASS; }
 is_ready() { shoal ping --cluster --wait 600 "${@/%/:6379}"; }
 set_option() { echo "$*" >>shoal.conf && shoal apply shoal.conf "$NODE"; }
