@@ -93,15 +93,16 @@ impl EventLog {
     }
 
     /// Calls [`Self::digest`], but without the size of the Lua heap in a reply to `INFO`. Lua hashes
-    /// some table keys by their addresses, so that size differs between runs.
+    /// some table keys by their addresses, so that size differs between runs. So does the length of
+    /// the reply, which a pipelined `CLIENT INFO` shows.
     #[doc(hidden)]
     pub fn digest_output(&mut self, bytes: &[u8]) {
-        const VARYING: [&str; 3] = ["used_memory_lua", "used_memory_vm_", "$"];
+        const VARYING: [&str; 5] = ["used_memory_lua", "used_memory_vm_", "$", "obl=", "omem="];
         match str::from_utf8(bytes) {
             Ok(text) if text.contains("used_memory_lua:") => text
-                .lines()
-                .filter(|line| !VARYING.iter().any(|it| line.starts_with(it)))
-                .for_each(|line| self.digest(line.as_bytes())),
+                .split_ascii_whitespace()
+                .filter(|field| !VARYING.iter().any(|start| field.starts_with(start)))
+                .for_each(|field| self.digest(field.as_bytes())),
             _ => self.digest(bytes),
         }
     }
