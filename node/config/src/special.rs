@@ -43,6 +43,10 @@ pub(crate) fn seeds(args: &[&[u8]]) -> Parsed {
         .iter()
         .find(|arg| UnresolvedAddress::parse(arg).is_none());
     match invalid {
+        // A URL may have a password.
+        Some(arg) if arg.contains(&b'/') => {
+            Err("a URL is not a valid seed; use host, host:port or host:port@bus-port".into())
+        }
         Some(arg) => Err(format!(
             "'{}' is not a valid seed; use host, host:port or host:port@bus-port",
             String::from_utf8_lossy(arg)

@@ -165,6 +165,7 @@ fn errors_in_files_and_arguments_omit_passwords() {
         "user app on >marked-password +no-such-command",
         "user app on marked-password",
         "cluster-auth-secret marked-password extra",
+        "cluster-seeds redis://:marked-password@127.0.0.1:1",
     ];
     for line in lines {
         std::fs::write(home.path().join("bad.conf"), format!("{line}\n")).unwrap();
