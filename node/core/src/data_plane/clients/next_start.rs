@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use shoal_config::Config;
-use shoal_config::info_fields::{RESTART_CHANGES, RESTART_PROBLEM};
+use shoal_config::info_fields::{FILE_HAS_FOUNDERS, RESTART_CHANGES, RESTART_PROBLEM};
 use shoal_config::options::{self, Id};
 
 use crate::data_plane::base::Lines;
@@ -95,7 +95,7 @@ impl NextStart {
         };
         let has_founders = |file: &Config| !file.read(options::CLUSTER_FOUNDERS).is_empty();
         let founders =
-            (self.file.as_ref().is_ok_and(has_founders)).then(|| ("restart_founders", "1".into()));
+            (self.file.as_ref().is_ok_and(has_founders)).then(|| (FILE_HAS_FOUNDERS, "1".into()));
         let fields = field.into_iter().chain(founders);
         Lines::from_iter(fields.map(|(name, text)| (name.into(), text)))
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use shoal_config::info_fields::CLUSTER_SETTINGS_VERSION;
+use shoal_config::info_fields::{CLUSTER_SETTINGS_VERSION, FILE_HAS_FOUNDERS, RENAMED_COMMANDS};
 use shoal_config::options::{self, Id};
 use shoal_config::{Config, memory};
 use shoal_observer::Info;
@@ -99,10 +99,10 @@ impl<'a> Running<'a> {
         let requests = (nodes.iter()).map(|node| Request::to(&node.address).with("INFO server"));
         for (node, replies) in nodes.iter().zip(io.exchange(requests.collect()).await) {
             let info = Info::from(&replies?.remove(0)?);
-            let names = info.get("renamed_commands").into_iter();
+            let names = info.get(RENAMED_COMMANDS).into_iter();
             let names = names.flat_map(|list| list.split(','));
             renamed.insert(node.id, names.map(String::from).collect());
-            founding.extend(info.get("restart_founders").map(|_| node.id));
+            founding.extend(info.get(FILE_HAS_FOUNDERS).map(|_| node.id));
         }
         Ok(Self {
             renamed,

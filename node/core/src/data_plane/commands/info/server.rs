@@ -1,6 +1,6 @@
 //! `INFO server`, `clients`, `cpu`, `cluster` and `keyspace`.
 
-use shoal_config::info_fields::SHOAL_VERSION as VERSION_FIELD;
+use shoal_config::info_fields::{RENAMED_COMMANDS, SHOAL_VERSION as VERSION_FIELD};
 use shoal_config::{Config, options};
 use shoal_keyspace::Keyspace;
 
@@ -74,7 +74,7 @@ pub(super) fn server(plane: &DataPlane, mode: Mode) -> Lines {
     if let Some(shared) = management.and_then(|it| it.settings.options.as_ref()) {
         let names = Vec::from_iter(shared.iter().map(|id| id.definition().name));
         lines.extend(lines! { "settings_shared_options": names.join(",") });
-        lines.extend(renamed_commands(config).map(|names| ("renamed_commands".into(), names)));
+        lines.extend(renamed_commands(config).map(|names| (RENAMED_COMMANDS.into(), names)));
         if let Some(next_start) = management.and_then(|it| it.settings.next_start.as_ref()) {
             lines.extend(next_start.lines(config, shared, holdings(plane)));
         }
