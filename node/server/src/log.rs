@@ -172,11 +172,11 @@ mod tests {
     #[test]
     fn formatted_panic_message_is_redacted_if_user_data_is_hidden() {
         let (mut config, formatted) = (Config::new(), "key secret".to_owned());
-        assert_eq!(Log::new(&config).panic_message(&formatted), "key secret");
-        let pair = (&b"hide-user-data-from-log"[..], &b"yes"[..]);
-        config.update(&[pair], Default::default()).unwrap();
         let log = Log::new(&config);
         assert_eq!(log.panic_message(&formatted), "*redacted*");
         assert_eq!(log.panic_message(&"literal"), "literal");
+        let pair = (&b"hide-user-data-from-log"[..], &b"no"[..]);
+        config.update(&[pair], Default::default()).unwrap();
+        assert_eq!(Log::new(&config).panic_message(&formatted), "key secret");
     }
 }

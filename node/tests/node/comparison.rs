@@ -167,6 +167,8 @@ fn backup_saves_the_primary_if_a_replica_is_outvoted() {
     let primary = primary();
     let replicas = [(); 2].map(|()| replica_of(&primary, &shoal()));
     await_replicas(&primary, "2");
+    // Until the copies have been equal, a later copy does not count against an earlier one.
+    expect_success(compare(&primary));
     replicas[0].ok(&["DEBUG", "POPULATE", "1"]);
     let home = tempfile::tempdir().unwrap();
     let output = run_shoal(&["backup", &primary.address(), path_of(&home), "--yes"]);

@@ -48,7 +48,9 @@ fn cluster_starts_within_time_limit_and_stops_on_sigint() {
         .find_map(|line| line.strip_prefix("Proxy:         port "));
     let proxy = line.unwrap().split(',').next().unwrap().parse().unwrap();
     let mut client = Client::try_connect(proxy).unwrap();
-    assert_eq!(client.text(&["MGET", "user:1", "user:2"]), "Alice Alice");
+    for key in ["user:1", "user:2"] {
+        assert_eq!(client.text(&["GET", key]), "Alice");
+    }
 
     local.interrupt();
     for port in ports {

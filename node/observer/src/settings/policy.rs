@@ -155,6 +155,7 @@ mod tests {
         "cluster-auth-other-secret",
         "cluster-auth-secret",
         "cluster-autopilot-shards",
+        "cluster-lost-data-patience",
         "cluster-name",
         "hash-seed",
         "locale-collate",

@@ -140,7 +140,7 @@ fn newest_copy_is_named_by_epoch_then_offset_then_membership() {
     for (copies, host) in [
         ([&*copy(2, 9), &copy(2, 8), &copy(1, 900)], 1),
         ([&copy(2, 8), &copy(2, 9), &copy(2, 9)], 2),
-        ([&copy(2, 8), "", KEYS], 1),
+        ([&copy(2, 8), "", ""], 1),
         ([&copy(2, 8), &copy(2, 8), &copy(2, 9)], 3),
     ] {
         let advice = recovery_advice(copies);
@@ -156,6 +156,7 @@ fn no_copy_is_named_without_evidence() {
         [KEYS; 3],
         [""; 3],
         [known, KEYS, known],
+        [known, "", KEYS],
         [known, "loading:1\r\n", known],
     ] {
         let advice = recovery_advice(copies);

@@ -249,6 +249,7 @@ fn no_secret_path_address_or_per_node_option_can_be_shared() {
             || is_text
                 && ![
                     "cluster-autopilot-shards",
+                    "cluster-lost-data-patience",
                     "locale-collate",
                     "maxmemory-rss",
                 ]

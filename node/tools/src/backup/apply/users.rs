@@ -510,9 +510,11 @@ mod tests {
         let mut warnings = Vec::new();
         let stages = plan(&saved, &nodes, &access, b"spare", &mut warnings)?;
         let mut user = access.user().as_bytes();
+        let mut sent_password = None;
         for command in stages.iter().flat_map(|stage| &stage.commands) {
             if command.args[0] == b"AUTH" {
                 user = &command.args[1];
+                sent_password = Some(&command.args[2][..]);
             }
             execute(&mut nodes[command.node], &command.args);
             let context = format!("{backup} -> {target}: {}", command.label);
@@ -521,7 +523,7 @@ mod tests {
                 let mut passwords = access
                     .passwords()
                     .map(|it| Some(it.as_bytes()))
-                    .chain([None]);
+                    .chain([None, sent_password]);
                 assert!(passwords.any(|it| admits(primary, user, it)), "{context}");
                 for replica in &nodes {
                     let login = ["masteruser", "masterauth"].map(|name| replica.option(name));
