@@ -8,15 +8,13 @@
 use alloc::collections::BTreeSet;
 use core::time::Duration;
 
-use shoal_gossip::{Gossip, Peer};
+use shoal_gossip::Gossip;
 use shoal_record::Record;
 use shoal_slots::{Instant, NodeId, Now};
 
 /// The time after a start in which a primary proposes no fence. One that keeps crashing could
 /// otherwise cancel each promotion of its replicas. A starting primary serves no earlier anyway.
 pub(super) const START_DELAY: Duration = Duration::from_secs(1);
-/// How long a restarted node waits for the remaining voters once a majority has answered.
-const LAST_VOTER_WAIT: Duration = Duration::from_secs(1);
 
 /// The progress of a confirmation.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -54,37 +52,9 @@ pub(super) fn fenced<'a>(old: &'a Record, new: &'a Record) -> impl Iterator<Item
 pub(super) struct Startup {
     /// The members that have announced no later record than this node had at that time.
     not_ahead: BTreeSet<NodeId>,
-    /// Whether the node has restarted, and still waits for voters that may have a later record. If
-    /// its nodes.conf is an old copy, it forms a false majority with any voter that lags.
-    is_waiting: bool,
-    /// The end of that wait, once a majority has answered.
-    deadline: Option<Instant>,
 }
 
 impl Startup {
-    pub(super) fn new(has_record: bool) -> Self {
-        Self {
-            is_waiting: has_record,
-            ..Self::default()
-        }
-    }
-
-    pub(super) const fn is_waiting(&self) -> bool {
-        self.is_waiting
-    }
-
-    /// Ends the wait once every voter has answered or is flagged, or at its deadline.
-    pub(super) fn advance(&mut self, now: Instant, gossip: &Gossip) {
-        let voters = gossip.authority().voters().unwrap_or_default();
-        self.is_waiting &= !voters.is_empty();
-        if self.is_waiting && self.has_majority(gossip) {
-            let is_missing =
-                |id| !self.counts(gossip, id) && gossip.node(id).is_some_and(Peer::is_alive);
-            self.is_waiting = voters.iter().any(is_missing)
-                && now < *self.deadline.get_or_insert(now + LAST_VOTER_WAIT);
-        }
-    }
-
     pub(super) fn note_not_ahead(&mut self, member: NodeId) {
         self.not_ahead.insert(member);
     }
@@ -106,17 +76,10 @@ impl Startup {
         }
     }
 
-    /// Returns whether the voters have no later record, as far as this node can find out.
+    /// Returns whether a majority of the voters, including this node, have no later record.
     pub(super) fn is_informed(&self, gossip: &Gossip) -> bool {
-        !self.is_waiting && self.has_majority(gossip)
-    }
-
-    fn has_majority(&self, gossip: &Gossip) -> bool {
         let voters = gossip.authority().voters().unwrap_or_default();
-        voters.iter().filter(|id| self.counts(gossip, id)).count() >= gossip.quorum()
-    }
-
-    fn counts(&self, gossip: &Gossip, voter: &NodeId) -> bool {
-        *voter == gossip.my_id() || self.not_ahead.contains(voter)
+        let counts = |id: &&NodeId| **id == gossip.my_id() || self.not_ahead.contains(*id);
+        voters.iter().filter(counts).count() >= gossip.quorum()
     }
 }

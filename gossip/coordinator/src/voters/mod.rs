@@ -120,7 +120,7 @@ impl Voters {
         let mut voters = Self {
             sync: SyncTracker::new(&agreement),
             confirmation: Confirmation::Done,
-            startup: Startup::new(agreement.is_bound()),
+            startup: Startup::default(),
             verdicts: Verdicts::default(),
             supports_sync: false,
             newest_copy: NewestCopy::default(),
@@ -350,7 +350,6 @@ impl Voters {
         self.is_promotion_inherited &= gossip.myself().primary.is_none();
         let is_unconfirmed = self.awaits_confirmation();
         self.verdicts.advance(now.instant, gossip, is_unconfirmed);
-        self.startup.advance(now.instant, gossip);
         let has_majority = gossip.reaches_majority();
         if core::mem::replace(&mut self.had_majority, has_majority) != has_majority {
             self.proposer.reset_backoff();
@@ -383,7 +382,6 @@ impl Voters {
             let mut cx = Context {
                 may_have_missed_commit: self.may_have_missed_slots()
                     && self.agreement.has_abandoned_proposal(),
-                may_be_outdated: self.startup.is_waiting(),
                 paused_in,
                 now: now.instant,
                 gossip,

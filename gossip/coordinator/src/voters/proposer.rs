@@ -45,9 +45,6 @@ impl Request {
         {
             return Ok(Step::Wait);
         }
-        if cx.may_be_outdated && matches!(step, Step::Propose(_)) {
-            return Ok(Step::Wait);
-        }
         if step == Step::Done
             && self.goal.needs_commit()
             && cx.agreement.is_bound()
@@ -86,8 +83,6 @@ pub(super) struct Proposer {
 pub(super) struct Context<'a> {
     /// Whether the proposal that was undecided when this node abandoned its record may have applied.
     pub(super) may_have_missed_commit: bool,
-    /// Whether this node has restarted, and a voter that may have a later record has yet to answer.
-    pub(super) may_be_outdated: bool,
     /// In a planned failover, the latest record version in which the primary is known to be paused.
     pub(super) paused_in: Option<u64>,
     pub(super) now: Instant,

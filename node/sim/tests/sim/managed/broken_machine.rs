@@ -177,10 +177,7 @@ fn primary_in_a_crash_loop_is_replaced_and_later_trusted_again() {
 /// If a synchronous primary is also the voters' leader, each of its processes begins a new term.
 #[test]
 fn voter_in_a_fast_crash_loop_delays_no_election() {
-    // A process that runs for long enough resigns, and is replaced without a FAIL flag.
-    let mut was_flagged = false;
-    // One that crashes just after it has begun an election costs the others a retry.
-    for (uptime, max_ms) in [(105, 1000), (150, 200), (170, 200), (190, 200)] {
+    for uptime in [150, 170, 190] {
         let (mut world, mut hosts) = recommended(SYNCHRONOUS);
         let voters = world.control(hosts[0]).unwrap().voters().unwrap();
         let leader = voters.agreement().record().unwrap().leader();
@@ -197,11 +194,9 @@ fn voter_in_a_fast_crash_loop_delays_no_election() {
             let mut failed = world.view(one).failed_ids();
             failed_at = failed_at.or(failed.next().map(|_| world.elapsed()));
         }
-        was_flagged |= failed_at.is_some();
-        let delay = failed_at.map_or(Duration::ZERO, |at| world.elapsed() - at);
-        assert!(delay.as_millis() < max_ms, "{delay:?}\n{}", world.log());
+        let delay = world.elapsed() - failed_at.unwrap();
+        assert!(delay.as_millis() < 200, "{delay:?}\n{}", world.log());
     }
-    assert!(was_flagged);
 }
 
 #[test]

@@ -245,38 +245,3 @@ fn replica_with_a_fail_flag_from_before_the_confirmation_does_not_take_over() {
     assert_eq!(text(&mut world, replica, &allow), "OK");
     assert_counter_grows(&mut world, &mut last, 5);
 }
-
-#[test]
-fn old_disk_image_does_not_lead_with_a_lagging_voter_that_answers_first() {
-    for delay_ms in [1, 2, 5, 20, 100, 200] {
-        let (mut world, [primary, lagging, current]) = recommended(SYNCHRONOUS);
-        increment(&mut world).unwrap();
-        let client = world.client(primary);
-        world.send(client, b"SHUTDOWN\r\n");
-        world.wait_for(15_000, |world| !world.is_running(primary));
-        world.kill(lagging);
-        let nodes_conf = world.nodes_conf(primary);
-        let copy =
-            |(path, _): (String, usize)| (world.file(primary, &path).unwrap().to_vec(), path);
-        let image = Vec::from_iter(world.files(primary).into_iter().map(copy));
-        world.restart(primary).unwrap();
-        let last = (0..30).filter_map(|_| increment(&mut world)).max();
-        assert!(
-            world.is_primary(primary) && last.is_some(),
-            "{}",
-            world.log()
-        );
-
-        world.kill(primary);
-        world.replace_disk(primary, nodes_conf);
-        (image.iter()).for_each(|(bytes, path)| world.put_file(primary, path, bytes));
-        for host in [primary, lagging] {
-            (world.network_mut()).slow_down(current, host, Duration::from_millis(delay_ms));
-        }
-        world.restart_all(&[lagging, primary]);
-        world.advance_ms(1500);
-        world.network_mut().heal();
-        let next = (0..100).find_map(|_| increment(&mut world));
-        assert!(next > last, "{delay_ms} ms: {next:?} {}", world.log());
-    }
-}
