@@ -13,7 +13,6 @@ const INVALID_COMMAND_LINES: &[&str] = &[
     "--port 6379 6380",
     "--port x",
     "--port 70000",
-    "--user foo --user foo",
     "--dir /nonexistent",
     "--logfile /nonexistent/log",
     "--cluster-enabled yes --replicaof 127.0.0.1 1",
@@ -44,11 +43,17 @@ const INVALID_COMMAND_LINES: &[&str] = &[
     "--cluster-announce-hostname a,b",
     "--proc-title-template {nope}",
     "--shutdown-on-sigint save nosave",
+    "--include",
+];
+
+/// Invalid lines that may hold a secret, so that the error omits their arguments.
+const INVALID_SECRET_LINES: &[&str] = &[
+    "--user foo --user foo",
     "--rename-command no-such-command x",
     "--rename-command json.get x",
     "--nonsense 1",
     "--nonsense",
-    "--include",
+    "--requirepass a b",
 ];
 
 /// Runs a server that must fail, and returns its standard error without the version number.
@@ -72,6 +77,24 @@ fn invalid_command_line_errors_match_redis() {
             startup_error(&real, &args),
             "{line}"
         );
+    }
+}
+
+#[test]
+#[ignore = "needs redis-server"]
+fn errors_of_secret_lines_give_the_reason_of_redis() {
+    let real = tool("redis-server");
+    for line in INVALID_SECRET_LINES {
+        let [own, expected] = [&shoal(), &real].map(|program| startup_error(program, &words(line)));
+        let reason = expected
+            .lines()
+            .last()
+            .unwrap()
+            .rsplit(": ")
+            .next()
+            .unwrap();
+        assert!(own.trim_end().ends_with(reason), "{line}: {own}");
+        assert_contains!(own, "...'\n");
     }
 }
 
@@ -101,8 +124,7 @@ fn invalid_config_file_errors_match_redis() {
         "# one\n\n\tport  x \n",
         "port \"1",
         "port '1'2",
-        "requirepass \"\\xzz\" 2",
-        "nonsense",
+        "dbfilename \"\\xzz\" 2",
         "loglevel",
         "sanitize-dump-payload maybe",
     ] {
