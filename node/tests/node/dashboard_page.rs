@@ -97,7 +97,7 @@ fn standalone_server_refuses_cluster_actions() {
 #[test]
 #[ignore = "needs Chromium and Node.js with playwright-core"]
 fn standalone_server_has_charts_but_no_cluster_actions() {
-    let server = Server::start(&[]);
+    let server = Server::start(&["--maxmemory-rss", "0"]);
     let dashboard = Dashboard::start(&[&server.port.to_string()]);
     browse("standalone", &dashboard.url(), &[]);
 }

@@ -244,7 +244,7 @@ fn interrupted_restore_resumes_only_on_the_same_cluster() {
     assert_contains!(restore(&target).1, "already has 1 key");
 
     let (target, other) = (single_shard(&[]), Node::start(shoal(), &[]));
-    other.ok(&["CLUSTER", "MEET", "127.0.0.1", &target.port.to_string()]);
+    execute(&["add-replica", &target.address(), &other.address()]);
     other.wait_for_state("ok");
     interrupt(&target);
     let (ok, output) = restore(&other);

@@ -57,8 +57,9 @@ fn standalone_server_replicates_one_shard_and_takes_over() {
     let primary = cluster.nodes.iter().find(|node| !node.is_replica());
     let primary = primary.unwrap();
     write_keys(Client::try_connect(cluster.proxies[0]).unwrap());
-    let mut admin = primary.client().long_timeout();
-    admin.wait_for_reply(&words("ACL SETUSER default resetpass >new"), "OK");
+    let mut open = primary.client().long_timeout();
+    open.wait_for_reply(&words("ACL SETUSER default resetpass >new"), "OK");
+    let mut admin = log_in(primary.port, "new");
     for peer in peers() {
         let old = Server::start_program(&peer.program, &["--requirepass", "old"]);
         expect_success(run_block(0, primary, &old));

@@ -262,7 +262,8 @@ fn chart_with_tls_forms_shards_grows_with_new_pods_and_is_backed_up() {
         assert_eq!(redis_cli(&client, &through_proxy), "1");
     }
 
-    let doctor = format!("shoal doctor orders-shoal-0.{SEEDS} {tls}");
+    // The certificate names none of the pods.
+    let doctor = format!("shoal doctor orders-shoal-0.{SEEDS} {tls} --no-verify-hostname");
     assert_contains!(
         client.wait_for_success(&words(&doctor)),
         "No problems found"
