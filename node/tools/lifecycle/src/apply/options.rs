@@ -80,7 +80,9 @@ pub(super) fn compare(
     check_standby(running, target)?;
     for (_, values) in running.data_nodes() {
         let own = |id| values.get(&id).cloned().unwrap_or_default();
-        let stated = |id| (target.file.stated_value(id)).filter(|_| target.file.has_line(id));
+        // A line for `tls-port` implies other values, which count as stated too.
+        let is_set = |id| target.file.has_line(id) || !target.file.config.has_default(id);
+        let stated = |id| target.file.stated_value(id).filter(|_| is_set(id));
         ports::check(|id| stated(id).unwrap_or_else(|| own(id))).map_err(Error::Refused)?;
     }
     let mut found = Differences::default();

@@ -91,6 +91,16 @@ fn defaults_of_an_earlier_release_are_no_drift() {
 }
 
 #[test]
+fn tls_port_may_take_the_number_of_the_port_that_it_closes() {
+    let mut harness = cluster(&THREE, "");
+    let lines = "tls-port 7000\ntls-cert-file /node.crt\ntls-key-file /node.key\n\
+                 tls-ca-cert-file /ca.crt\n";
+    let wanted = complete(&format!("{}\n{lines}", without("port")));
+    let restart = harness.apply(&wanted).plan.needs_restart;
+    assert!(restart.contains(&"port"), "{restart:?}");
+}
+
+#[test]
 fn other_value_of_any_option_is_reported() {
     let mut harness = cluster(&THREE, "");
     harness.is_dry_run = true;
