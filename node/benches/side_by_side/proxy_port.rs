@@ -72,10 +72,9 @@ pub(crate) fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
 fn start_cluster(shards: usize) -> Result<(u16, Vec<Server>), Box<dyn Error>> {
     let ports = Vec::from_iter((0..shards).map(|_| free_port()));
     let start = |port: &u16| {
-        cluster::start_node(
-            Program::Shoal,
-            &["--proxy-port", &port.to_string(), "--proxy-order", "slot"],
-        )
+        let port = ["--proxy-port", &port.to_string()];
+        let parallel = ["--proxy-order", "slot", "--proxy-multi-key", "split"];
+        cluster::start_node(Program::Shoal, &[&port[..], &parallel].concat())
     };
     let nodes = cluster::form(ports.iter().map(start), shards)?;
     wait_until_serving(ports[0], shards)?;
