@@ -311,7 +311,10 @@ fn poll_lost_data(plane: &mut DataPlane) {
     let (lost_data, outbox) = (&mut plane.persistence.lost_data, &mut plane.outbox);
     let (settings, primary) = (&plane.env.settings, &mut plane.replication.primary);
     let facts = (plane.clients.management.as_ref()).and_then(|managed| managed.facts.as_ref());
-    let lacks_majority = facts.is_some_and(|facts| facts.record.is_some() && !facts.has_majority());
+    // A forgotten node never regains a majority, and its operator needs access to its keys.
+    let lacks_majority = facts
+        .filter(|facts| !facts.is_forgotten)
+        .is_some_and(|facts| facts.record.is_some() && !facts.has_majority());
     lost_data.poll(&plane.env.view, settings, lacks_majority, primary, outbox);
     if let Some(request) = lost_data.poll_request(settings, outbox.now.instant) {
         let stream = &mut plane.replication.stream;
