@@ -8,6 +8,8 @@ use std::error::Error;
 use std::fs;
 use std::path::PathBuf;
 
+use shoal_testkit::Connection;
+
 use super::callgrind::Callgrind;
 use super::pool::{VALUE, key};
 use super::trio::Trio;
@@ -66,7 +68,10 @@ fn measure(
     let [primary, replica] = [0, 1].map(|index| trio.nodes[index].pid());
     callgrind.start(&trio.nodes[..2])?;
     let (port, key) = (trio.proxies.first().copied().unwrap_or(trio.port()), key(0));
-    let writes = callgrind.repeat(port, &["SET", &key, str::from_utf8(&VALUE)?], requests)?;
+    let write = ["SET", &key, str::from_utf8(&VALUE)?];
+    // Valgrind first translates all code again, so a replica could otherwise miss all the writes.
+    Connection::open(port)?.run_all(&[&write, &["WAIT", "2", "0"]])?;
+    let writes = callgrind.repeat(port, &write, requests)?;
     let reads = callgrind.repeat(port, &["GET", &key], requests)?;
     Ok(vec![
         ("`GET`", typical(&reads, primary)?),
