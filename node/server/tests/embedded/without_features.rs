@@ -185,7 +185,9 @@ fn replica_stores_libraries_and_resyncs_instead_of_skipping_a_script() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     listener.set_nonblocking(true).unwrap();
     let port = listener.local_addr().unwrap().port();
-    let options = format!("replicaof 127.0.0.1 {port}\npropagation-error-behavior ignore");
+    let options = format!(
+        "replicaof 127.0.0.1 {port}\npropagation-error-behavior ignore\nhide-user-data-from-log no"
+    );
     let replica = test.start("a", &options);
     let mut client = connect(&replica);
 
