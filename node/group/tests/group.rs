@@ -143,12 +143,12 @@ async fn leader_whose_save_hangs_reports_its_loss() {
     let created = std::process::Command::new("mkfifo").arg(&pipe).status();
     assert!(created.unwrap().success());
     // The leader saves its state when it meets a new process.
-    let stranger = listener().await;
-    let address = stranger.local_addr().unwrap();
+    let outsider = listener().await;
+    let address = outsider.local_addr().unwrap();
     let config = Config::new(address, [address, leader.myself().address]);
-    let stranger = TcpGroup::with_listener(config, directory.path().join("new"), stranger).await;
-    let mut stranger = stranger.unwrap();
-    tokio::spawn(async move { while stranger.next_event().await.is_ok() {} });
+    let outsider = TcpGroup::with_listener(config, directory.path().join("new"), outsider).await;
+    let mut outsider = outsider.unwrap();
+    tokio::spawn(async move { while outsider.next_event().await.is_ok() {} });
 
     let loss =
         async { while leader.next_event().await.unwrap() != Event::LeadershipLost(token) {} };

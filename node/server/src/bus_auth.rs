@@ -1,7 +1,7 @@
 //! Keeps the `cluster-auth` options that an unmanaged node gets with `CONFIG SET` across restarts.
 //!
 //! `shoal create` sets them on nodes whose configuration may be read-only, or only a command line. A
-//! node that restarted without them would be cut off, and open to strangers.
+//! node that restarted without them would be cut off, and open to outsiders.
 
 use std::io::ErrorKind;
 

@@ -221,7 +221,7 @@ fn create_and_ping_with_json_print_one_object_per_line() {
 }
 
 #[test]
-fn created_cluster_keeps_strangers_off_its_bus_after_restarts_and_passes_on_its_secret() {
+fn created_cluster_keeps_outsiders_off_its_bus_after_restarts_and_passes_on_its_secret() {
     let mut nodes = start(3, &["repl-diskless-sync-delay 0"]);
     let all = addresses(&nodes);
     let output = expect_success(create(&all[..2], &[]));
@@ -239,8 +239,8 @@ fn created_cluster_keeps_strangers_off_its_bus_after_restarts_and_passes_on_its_
     let cluster = Cluster { nodes };
     cluster.wait_until_healthy();
 
-    let (member, stranger) = (&cluster.nodes[0], Node::start(shoal(), &[]));
-    stranger.ok(&["CLUSTER", "MEET", "127.0.0.1", &member.port.to_string()]);
+    let (member, outsider) = (&cluster.nodes[0], Node::start(shoal(), &[]));
+    outsider.ok(&["CLUSTER", "MEET", "127.0.0.1", &member.port.to_string()]);
     wait_long("the refusal", || {
         member.log().contains("failed cluster bus authentication")
     });
